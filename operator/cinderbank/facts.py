@@ -484,3 +484,10 @@ class PointKey(NamedTuple):
     site: str
     backup_id: BackupId
     volume_id: VolumeId
+
+
+CONVERTED = frozenset({"qcow2", "vdi"})
+"""Disk formats of images that Cinder creates with qemu-img."""
+
+ENCRYPTION_TAG = "cinderbank.io/volume-encryption"
+"""On a backup in the bank that has the plain text of an encrypted volume: how Cinder encrypted it."""

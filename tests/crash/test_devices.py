@@ -12,10 +12,10 @@ import pytest
 
 from cinderbank.backup.steps import EncryptedVolumes
 from cinderbank.errors import Forbidden, OutcomeUnknown, OverQuota, Unavailable, Unsupported
-from cinderbank.facts import GIB, VolumeId
+from cinderbank.facts import ENCRYPTION_TAG, GIB, VolumeId
 from cinderbank.restore.placement import Wanted
 from cinderbank.restore.steps import RestoreMemory
-from cinderbank.runs.intents import ENCRYPTION_TAG, UNFINISHED
+from cinderbank.runs.intents import UNFINISHED
 from cinderbank.runs.state import Phase, Timeouts, Transport
 from tests.builders import BACKUP_ID
 from tests.crash.simulation import OLD, BackupSimulation, RestoreSimulation, every, run

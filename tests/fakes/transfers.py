@@ -20,7 +20,7 @@ from cinderbank.facts import (
 )
 from cinderbank.ports.cloud import Secret
 from cinderbank.ports.jobs import BackupTransfer, CompareTransfer, Transfer, device_in
-from cinderbank.runs.image_format import max_qcow2_length_bytes
+from cinderbank.runs.qcow2_layout import max_qcow2_length_bytes
 from tests.fakes.bank import FakeBank, sha512_of
 from tests.fakes.cloud import FakeCloud, Image
 from tests.fakes.devices import FakeDevices

@@ -38,6 +38,7 @@ RULES = [
     "backup/compat",
     "restore/compat/glance_shortcut",
     "runs/image_format",
+    "runs/qcow2_layout",
     "runs/transport/glance",
     "runs/transport/device",
     "runs/transport/interface",

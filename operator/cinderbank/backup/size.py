@@ -13,9 +13,8 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 from cinderbank.backup.steps import BackupMemory, BackupObserved
-from cinderbank.facts import GIB, ImageFacts
+from cinderbank.facts import CONVERTED, GIB, ImageFacts
 from cinderbank.runs import intents
-from cinderbank.runs.image_format import CONVERTED
 from cinderbank.runs.rules import USELESS_VOLUME, first_usable
 from cinderbank.runs.transport.disk_size import disk_in, in_cinder_bytes, is_disk_of
 

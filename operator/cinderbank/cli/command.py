@@ -14,7 +14,6 @@ from datetime import timedelta
 from inspect import getdoc
 from typing import Any, NoReturn, TypeVar
 
-from cinderbank.bank import layout
 from cinderbank.cli.bank_config.location import FILE_VARIABLE, place_of
 from cinderbank.cli.exit_codes import INTERRUPTED, LOCAL_FILE, USAGE, exit_code
 from cinderbank.cli.output.sanitize import printable
@@ -197,7 +196,14 @@ def names(name: str, text: str, metavar: str = "NAME") -> Option:
 
 # Options that many commands have.
 
-SITE_NAME = text(layout.is_site, "site name")
+
+def _is_site(name: str) -> bool:
+    from cinderbank.bank.layout import is_site  # the import would take a quarter of the time of --help
+
+    return is_site(name)
+
+
+SITE_NAME = text(_is_site, "site name")
 OUTPUT = Option("-o", "--output", choices=("table", "json"), default="table", help="format of the output")
 
 CLUSTER = (

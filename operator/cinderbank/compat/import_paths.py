@@ -382,6 +382,8 @@ SPLIT: dict[str, tuple[str, ...]] = {
     "restore.pvc.swap": ("restore.pvc.swap_binding",),
     "restore.rules": ("restore.transport.glance",),
     "restore.transport.device": ("restore.unfinished", "restore.rules"),
+    "runs.image_format": ("runs.qcow2_layout", "facts"),
+    "runs.intents": ("facts",),
     "runs.rules": ("runs.transport.glance",),
     "runs.transport": ("runs.image_format",),
     "runs.transport.device": ("runs.transport.glance",),

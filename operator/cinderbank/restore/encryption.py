@@ -14,7 +14,7 @@ from dataclasses import dataclass, replace
 
 from cinderbank.backup.encryption import MOST_HEADER_BYTES
 from cinderbank.errors import CinderbankError, InvalidSpec, ResourceFailed, Unsupported
-from cinderbank.facts import GIB, VolumeEncryption, VolumeFacts, VolumeId, Warned
+from cinderbank.facts import ENCRYPTION_TAG, GIB, VolumeEncryption, VolumeFacts, VolumeId, Warned
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.restore.placement import Placement, Why
 from cinderbank.restore.steps import BEING_MADE, RestoreMemory, RestoreObserved, RestoreRequest
@@ -211,7 +211,7 @@ def placed(placement: Placement, found: BackupDescription, size_gib: int) -> Pla
         raise InvalidSpec(
             f'the backup is of an encrypted volume of type "{found.volume_type[:255]}", which this site '
             f"does not have. Set spec.target.volumeType or spec.mappings.volumeType to a type with "
-            f"{found.encryption or found.tags[intents.ENCRYPTION_TAG][:255]} in a new VolumeRestore",
+            f"{found.encryption or found.tags[ENCRYPTION_TAG][:255]} in a new VolumeRestore",
             reason="EncryptedTypeNeeded",
         )
     header_bytes = found.size_bytes % GIB

@@ -44,7 +44,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from cinderbank.errors import DataCorrupt, InvalidSpec, ResourceFailed, SourceGone, Unavailable
-from cinderbank.facts import GIB, Chosen, JobAbsent, NoneChosen, VolumeFacts, Warned, size_gib
+from cinderbank.facts import ENCRYPTION_TAG, GIB, Chosen, JobAbsent, NoneChosen, VolumeFacts, Warned, size_gib
 from cinderbank.lineage import IMPORTER_TAG, run_of
 from cinderbank.ports.bank import BackupDescription, source_of
 from cinderbank.restore.compat.flattening import flattening
@@ -330,7 +330,7 @@ def backup(o: RestoreObserved) -> Step | None:
     if not o.identity.has_finalizer and not request.dry_run:
         return AddFinalizer()
     placement = place(request.wanted, source_of(found), o.offered or Offered((), None))
-    if found.encryption is not None or intents.ENCRYPTION_TAG in found.tags:
+    if found.encryption is not None or ENCRYPTION_TAG in found.tags:
         placement = placed(placement, found, asked)
     if not request.drill:
         placement = replace(placement, warnings=(*placement.warnings, *_warnings_of(found, asked)))
@@ -358,7 +358,7 @@ def backup(o: RestoreObserved) -> Step | None:
 def _warnings_of(found: BackupDescription, gib: int) -> Iterator[Warned]:
     """How any volume from this backup differs from the backed-up one."""
     # `placed` says it for an encrypted volume, and an imported disk has had no size in Cinder.
-    if found.encryption is None and not found.tags.keys() & {intents.ENCRYPTION_TAG, IMPORTER_TAG}:
+    if found.encryption is None and not found.tags.keys() & {ENCRYPTION_TAG, IMPORTER_TAG}:
         yield from size_warnings(found.size_bytes, gib)
     if lacks := not_backed_up(found.tags):
         yield Warned(NOT_BACKED_UP, lacks)

@@ -10,6 +10,7 @@ from functools import partial
 from cinderbank import lineage
 from cinderbank.errors import CinderbankError, DataCorrupt, Unsupported
 from cinderbank.facts import (
+    ENCRYPTION_TAG,
     BackupId,
     BackupSelector,
     Chosen,
@@ -313,7 +314,7 @@ class PinBackup(Step):
             claim=self.claim,
             plan=self.plan,
             target_gib=self.target_gib,
-            required_encryption=found.tags.get(intents.ENCRYPTION_TAG),
+            required_encryption=found.tags.get(ENCRYPTION_TAG),
         )
 
 

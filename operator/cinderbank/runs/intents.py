@@ -257,9 +257,6 @@ DRILL_TAG = "cinderbank.io/drill"
 UNFINISHED = "cinderbank.io/unfinished"
 """On the volume of a restore that is written as a device, until it is complete."""
 
-ENCRYPTION_TAG = "cinderbank.io/volume-encryption"
-"""On a backup in the bank that has the plain text of an encrypted volume: how Cinder encrypted it."""
-
 TAG_PREFIX = "cinderbank.io/"
 
 

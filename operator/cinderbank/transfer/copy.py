@@ -32,9 +32,8 @@ from cinderbank.bank.metadata import state
 from cinderbank.bank.metadata.keyring import BackupKeys
 from cinderbank.bank.store.interface import ObjectStore
 from cinderbank.errors import DataCorrupt, InvalidSpec, SourceGone
-from cinderbank.facts import VolumeId
+from cinderbank.facts import ENCRYPTION_TAG, VolumeId
 from cinderbank.ports.jobs import CopyTransfer
-from cinderbank.runs.intents import ENCRYPTION_TAG
 from cinderbank.transfer.image_reader import Holes
 from cinderbank.transfer.pipeline import Attempt, Limits, Unread, UploadSlots
 from cinderbank.transfer.progress import ProgressMeter

@@ -17,7 +17,7 @@ from cinderbank.bank.store.interface import Buffer
 from cinderbank.bank.store.parallel import ChunkPool
 from cinderbank.errors import BrokenInvariant, DataCorrupt, Unsupported
 from cinderbank.facts import MAX_LOST_RANGES, LostRanges
-from cinderbank.runs.image_format import REFCOUNT_BYTES, SECTOR_BYTES, qcow2_cluster_bytes, refcount_clusters, tables_of
+from cinderbank.runs.qcow2_layout import REFCOUNT_BYTES, SECTOR_BYTES, qcow2_cluster_bytes, refcount_clusters, tables_of
 from cinderbank.transfer.image_reader import HashThread
 from cinderbank.transfer.progress import ProgressMeter
 

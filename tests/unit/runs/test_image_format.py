@@ -10,7 +10,7 @@ from cinderbank.errors import InvalidSpec
 from cinderbank.facts import GIB
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.runs import image_format as t
-from cinderbank.runs.image_format import max_qcow2_length_bytes
+from cinderbank.runs.qcow2_layout import max_qcow2_length_bytes
 from cinderbank.runs.state import Transport
 from tests.builders import found_backup, restore_memory, seen
 

@@ -15,9 +15,8 @@ from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.format.crypto import parse_kek
 from cinderbank.bank.format.index import Geometry
 from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec, Retryable, Unsupported
-from cinderbank.facts import MIB, Device, LostRanges
+from cinderbank.facts import ENCRYPTION_TAG, MIB, Device, LostRanges
 from cinderbank.ports.jobs import CompareTransfer, CopyTransfer, RestoreTransfer
-from cinderbank.runs.intents import ENCRYPTION_TAG
 from cinderbank.runs.transport.disk_size import MOST_EXTRA_BYTES
 from cinderbank.transfer.backup import run_backup
 from cinderbank.transfer.copy import run_copy

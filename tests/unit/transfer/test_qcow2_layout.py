@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from cinderbank.bank.format.index import Geometry, allocation_map
 from cinderbank.errors import BrokenInvariant, DataCorrupt, Unsupported
-from cinderbank.runs.image_format import CLUSTER_CHOICES, max_qcow2_length_bytes, refcount_clusters
+from cinderbank.runs.qcow2_layout import CLUSTER_CHOICES, max_qcow2_length_bytes, refcount_clusters
 from cinderbank.transfer.image_writer import Layout
 from tests.fakes.disk_images import cut, qcow2_with, volume_in
 

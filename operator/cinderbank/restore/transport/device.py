@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 
 from cinderbank.errors import CinderbankError
-from cinderbank.facts import Device, JobAbsent, LostRanges, TransferSucceeded, VolumeFacts, VolumeId
+from cinderbank.facts import ENCRYPTION_TAG, Device, JobAbsent, LostRanges, TransferSucceeded, VolumeFacts, VolumeId
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.restore.drill import StartComparison, believed
 from cinderbank.restore.image_properties import CINDERS_OWN
@@ -90,7 +90,7 @@ def observe(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
     found = known(seen.found)
     if found.encryption is not None:
         return seen
-    is_encrypted, zone = intents.ENCRYPTION_TAG in found.tags, seen.request.wanted.availability_zone
+    is_encrypted, zone = ENCRYPTION_TAG in found.tags, seen.request.wanted.availability_zone
     is_needed = is_encrypted or found.content_format in REFUSED_AS_RAW
     return with_check(seen, context, zone, is_needed=is_needed, is_encrypted=is_encrypted)
 

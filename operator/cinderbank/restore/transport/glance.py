@@ -9,7 +9,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 
 from cinderbank.errors import CinderbankError, ResourceFailed, Retryable
-from cinderbank.facts import GIB, ImageFacts, JobAbsent, JobFailed, TransferSucceeded, VolumeFacts
+from cinderbank.facts import ENCRYPTION_TAG, GIB, ImageFacts, JobAbsent, JobFailed, TransferSucceeded, VolumeFacts
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.restore.drill import StartComparison, believed, read_back_as, scratch_bytes
 from cinderbank.restore.encryption import (
@@ -87,7 +87,7 @@ def choose(o: RestoreObserved, found: BackupDescription, gib: int) -> TransportC
         content_format=found.content_format,
         target_gib=gib,
     )
-    return plain_text_transport(o, gib, found.size_bytes) if intents.ENCRYPTION_TAG in found.tags else through_glance
+    return plain_text_transport(o, gib, found.size_bytes) if ENCRYPTION_TAG in found.tags else through_glance
 
 
 def prepare(o: RestoreObserved) -> Step:

@@ -7,8 +7,8 @@ restored into a volume of the next GiB.
 
 from __future__ import annotations
 
-from cinderbank.facts import GIB, MIB, ImageFacts
-from cinderbank.runs.image_format import CONVERTED, SECTOR_BYTES
+from cinderbank.facts import CONVERTED, GIB, MIB, ImageFacts
+from cinderbank.runs.qcow2_layout import SECTOR_BYTES
 
 MOST_EXTRA_BYTES = 64 * MIB
 """For rounding, and for the header of an encryption (LUKS1 has 2 MiB, LUKS2 16 MiB). It is small, because only its size

@@ -22,9 +22,9 @@ from cinderbank.errors import (
     Retryable,
     Unsupported,
 )
-from cinderbank.facts import ImageFacts, JobFailed, VolumeFacts
+from cinderbank.facts import CONVERTED, ImageFacts, JobFailed, VolumeFacts
 from cinderbank.runs import intents
-from cinderbank.runs.image_format import CONVERTED, IMAGE_FORMAT_REFUSED, fallback, with_way_out
+from cinderbank.runs.image_format import IMAGE_FORMAT_REFUSED, fallback, with_way_out
 from cinderbank.runs.retry import UPLOAD_TO_IMAGE, cinder_failure, poll_seconds
 from cinderbank.runs.rules import (
     USELESS_IMAGE,

@@ -31,10 +31,9 @@ from cinderbank.bank.store.concurrency import IN_FLIGHT_BYTES
 from cinderbank.bank.store.interface import Buffer
 from cinderbank.bank.store.parallel import MOST_WAITING, meanwhile
 from cinderbank.errors import DataCorrupt, InvalidSpec, Retryable, Unsupported
-from cinderbank.facts import MIB, Device, LostRanges
+from cinderbank.facts import ENCRYPTION_TAG, MIB, Device, LostRanges
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.ports.jobs import CompareTransfer, RestoreTransfer
-from cinderbank.runs.intents import ENCRYPTION_TAG
 from cinderbank.runs.transport.disk_size import is_disk_of
 from cinderbank.transfer.content_format import LOOKED_AT_BYTES, content_format
 from cinderbank.transfer.image_writer import RangeCollector
