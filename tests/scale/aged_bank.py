@@ -14,7 +14,7 @@ from dataclasses import replace
 from datetime import timedelta
 from uuid import UUID
 
-from cinderbank.bank.data import commit
+from cinderbank.bank.data import incremental
 from cinderbank.bank.format.index import Geometry
 from cinderbank.bank.maintenance.gc import CollectReport, CollectRules, collect
 from cinderbank.bank.metadata import state
@@ -87,7 +87,7 @@ class AgedBank:
         self.bank.open_session(*key)
         intent = state.read_intent(self.store, *key[:2])
         assert intent is not None
-        base = commit.open_base(self.store, intent.bases[0], key[2], self._geometry)
+        base = incremental.open_base(self.store, intent.bases[0], key[2], self._geometry)
         assert base is not None
         assert sum(map(bool, base.lent())) == self._geometry.chunk_count
         state.delete_intent(self.store, *key[:2])

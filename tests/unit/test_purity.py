@@ -26,7 +26,7 @@ RULES = [
     "runs/pvc/interface",
     "runs/cleanup",
     "runs/conditions",
-    "runs/stall",
+    "runs/wait_limits",
     "runs/transport/disk_size",
     "runs/volume_properties",
     "restore/handover",

@@ -23,7 +23,8 @@ from cinderbank.bank.catalog.search import Search, read_point
 from cinderbank.bank.catalog.search_cache import SearchCache
 from cinderbank.bank.catalog.selector import Point
 from cinderbank.bank.data import commit
-from cinderbank.bank.data.commit import HeartbeatWriter, choose_base, previous_backup
+from cinderbank.bank.data.commit import HeartbeatWriter
+from cinderbank.bank.data.incremental import choose_base, previous_backup
 from cinderbank.bank.data.reader import BackupReader, find_chunks
 from cinderbank.bank.format import manifest as manifests
 from cinderbank.bank.format.chunk import is_envelope

@@ -86,8 +86,8 @@ class Finder(MetaPathFinder, Loader):
 
     def exec_module(self, module: ModuleType) -> None:
         successors = MOVED[module.__name__.removeprefix(PREFIX)]
+        # Another thread may hold this module already, so it must work even if it is replaced.
+        vars(module)["__getattr__"] = names_of(module.__name__)
         if len(successors) == 1:
             # The import system returns what is in sys.modules afterwards.
             sys.modules[module.__name__] = import_module(PREFIX + successors[0])
-        else:
-            vars(module)["__getattr__"] = names_of(module.__name__)

@@ -8,13 +8,13 @@ a person has one of two results:
 | before the first transfer | the run is cleaned up and Failed |
 | later, or during the clean-up | the run stops as it is, and a later command continues it |
 
-Other errors have the same results after PATIENT_TRIES, except in the middle of a run: there runs/stall.py limits them.
+Other errors have the same results after PATIENT_TRIES, except in the middle of a run: there runs/wait_limits.py limits them.
 A backup whose bank stays full is cleaned up and Failed at any stage: its own chunks may be what fills the disk.
 
 The runs of one command reserve quota among themselves. Another command may hold some for a while, so a backup for which
 it is too small is tried PATIENT_TRIES times, too.
 
-runs/stall.py does not limit the waits before a run has created anything, or those of its clean-up. Here they have the same
+runs/wait_limits.py does not limit the waits before a run has created anything, or those of its clean-up. Here they have the same
 results: the former once the run is Stalled, the latter after CLEAN_UP_SECONDS. So every command ends.
 """
 
@@ -53,9 +53,9 @@ from cinderbank.runs.quota_reservations import Reservations
 from cinderbank.runs.quota_steps import QUOTA_TOO_SMALL
 from cinderbank.runs.reconcile import Kind, TickResult, tick
 from cinderbank.runs.retry import concluded
-from cinderbank.runs.stall import cause_of, is_lasting
 from cinderbank.runs.state import Memory, Outcome, Phase
 from cinderbank.runs.steps import TickContext
+from cinderbank.runs.wait_limits import cause_of, is_lasting
 
 PATIENT_TRIES = 5
 BANK_FULL = StoreFull.default_reason

@@ -177,7 +177,8 @@ class RunFolder:
 
     def idle(self) -> list[FileRecords]:
         """Returns the runs that no process works on. They are not taken."""
-        return [run for run in self.all() if not run.is_busy]
+        with self._all() as runs:
+            return [run for run in runs if not run.is_busy]
 
     def take(self, is_wanted: Callable[[FileRecords], bool]) -> list[FileRecords]:
         """Takes the wanted runs, except those that a process works on."""

@@ -6,11 +6,11 @@ from cinderbank.restore.steps import RestoreMemory, RestoreObserved, UnpinReader
 from cinderbank.restore.unfinished import unfinished
 from cinderbank.runs import intents
 from cinderbank.runs.rules import USELESS_VOLUME, delete_images, end_transfer
-from cinderbank.runs.stall import PATIENCE_SECONDS
 from cinderbank.runs.state import Outcome, Phase
 from cinderbank.runs.steps import DeleteImage, Step
 from cinderbank.runs.transport.device import ATTACHED
 from cinderbank.runs.volume_properties import NOT_BACKED_UP, NOT_RESTORED
+from cinderbank.runs.wait_limits import PATIENCE_SECONDS
 
 
 def has_left_bank(memory: RestoreMemory) -> bool:

@@ -29,8 +29,8 @@ from cinderbank.runs import intents
 from cinderbank.runs.cleanup import IN_ORDER_SECONDS
 from cinderbank.runs.retry import NO_TRANSFER_SLOT
 from cinderbank.runs.rules import HELD, is_stubborn
-from cinderbank.runs.stall import cause_of, is_lasting
 from cinderbank.runs.state import Memory, Outcome, Phase, Temporary
+from cinderbank.runs.wait_limits import cause_of, is_lasting
 
 PHASE_MESSAGES = {
     Phase.PENDING: "checking what spec names",

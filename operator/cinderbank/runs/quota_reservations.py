@@ -177,7 +177,7 @@ class Reservations(Generic[K]):
             return None
         project.waiters[key] = _Waiter(wants, frozenset(lacks), question.now)
         message = f"an earlier backup or restore of the project waits for quota {', '.join(sorted(lacks))}"
-        if question.standing.has_begun:  # runs/stall.py sees by the message that the queue moves
+        if question.standing.has_begun:  # runs/wait_limits.py sees by the message that the queue moves
             message += f" ({sum(project.entries[each].order < order for each in project.waiters)} ahead)"
         return Behind(frozenset(lacks), message, passes=True)
 

@@ -37,7 +37,7 @@ FIRST_SECONDS = 20.0
 """How often the first run in the line reads the quota. Nothing wakes it when a stranger frees some."""
 BEHIND_SECONDS = 300.0
 STUCK_CLEAN_UP = timedelta(hours=6)
-"""Some back ends overwrite a volume when they delete it. Any other delay of a run is limited by runs/stall.py."""
+"""Some back ends overwrite a volume when they delete it. Any other delay of a run is limited by runs/wait_limits.py."""
 
 
 def part_of(memory: Memory, step: str, missing: Part) -> Part:

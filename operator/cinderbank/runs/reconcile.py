@@ -31,7 +31,6 @@ from cinderbank.runs.cleanup import ends_empty_handed
 from cinderbank.runs.conditions import PHASE_MESSAGES, Situation, phase_of
 from cinderbank.runs.retry import NO_TRANSFER_SLOT, as_cinderbank_error, recovered, with_error
 from cinderbank.runs.rules import L, as_shown
-from cinderbank.runs.stall import WORK_FACTOR, cause_of, is_lasting, overdue, with_delay
 from cinderbank.runs.state import Identity, M, Memory, Observed, Phase, Record, Report, Temporary
 from cinderbank.runs.steps import (
     BackOff,
@@ -45,6 +44,7 @@ from cinderbank.runs.steps import (
     TickContext,
     Wait,
 )
+from cinderbank.runs.wait_limits import WORK_FACTOR, cause_of, is_lasting, overdue, with_delay
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,7 +89,7 @@ MADE_OF_TEMPORARIES = (intents.VOLUME, intents.IMAGE, intents.DRILL_IMAGE)
 
 REFUSED_TRIES = 12
 """About an hour in which a role can be granted, or two in which a quota can be raised. Others may need what is held,
-so these refusals end a run sooner than runs/stall.py does, unless it has worked for long."""
+so these refusals end a run sooner than runs/wait_limits.py does, unless it has worked for long."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -116,7 +116,7 @@ def tick_blocked(kind: Kind[L], record: Record, offline: Offline, error: Cinderb
     """Record why a tick was not possible: a Secret is missing, a bank cannot be reached, ...
 
     A Secret or a BackupBank can be corrected in place, so it is retried, ever less often. The run fails only if it holds
-    resources in the cloud for too long (runs/stall.py). Steps that need neither cloud nor bank are
+    resources in the cloud for too long (runs/wait_limits.py). Steps that need neither cloud nor bank are
     taken anyway: an object that has ended, or that has created nothing, can be canceled and deleted.
     """
     identity, request, now = record.identity, record.request, offline.clock.now()

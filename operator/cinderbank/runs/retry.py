@@ -9,7 +9,7 @@
 | InvalidSpec while performing, SourceGone, Unsupported, ResourceFailed, DataCorrupt | the run ends as Failed |
 | any error once the outcome is decided | retried without limit: a failed clean-up never spoils a backup |
 
-runs/stall.py limits all retries of a run that holds resources in the cloud.
+runs/wait_limits.py limits all retries of a run that holds resources in the cloud.
 
 The wait grows with each failure up to a limit. Its random part is computed from the object's uid and the number of
 failures, so that a thousand objects do not retry in the same second, and a test can predict it.

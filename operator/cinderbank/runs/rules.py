@@ -25,7 +25,7 @@ A transfer that runs, or has ended:
 | succeeded | None: what it created is checked |
 | failed because a right is missing, or the bank is another one | discard it, not counted, retried every 5 minutes |
 | failed, and not retryable for another reason | Failed |
-| failed because of an outage | discard it, not counted: retried with back-off, as long as runs/stall.py allows |
+| failed because of an outage | discard it, not counted: retried with back-off, as long as runs/wait_limits.py allows |
 | failed for another reason | discard it, counted; Failed after `retry_limit` more attempts |
 
 The finalizer and `kubectl delete`:

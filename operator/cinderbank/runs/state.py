@@ -175,7 +175,7 @@ class DelayState(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Delay:
-    """What has held a run up since its last progress; see runs/stall.py. Its seconds are counted up to `at`."""
+    """What has held a run up since its last progress; see runs/wait_limits.py. Its seconds are counted up to `at`."""
 
     state: DelayState
     reason: str

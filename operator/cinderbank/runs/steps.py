@@ -158,7 +158,7 @@ class Wait(Step):
     reason: str
     message: str
     lacks_timeout: bool = field(default=False, compare=False)
-    """True if the timeout that goes with this reason (`runs.stall.WORK`) does not apply."""
+    """True if the timeout that goes with this reason (`runs.wait_limits.WORK`) does not apply."""
 
     def perform(self, o: Observed, context: Offline, memory: M) -> M:
         return memory

@@ -16,7 +16,7 @@ from queue import SimpleQueue
 from typing import NamedTuple
 
 from cinderbank.bank.bank import StoredBank
-from cinderbank.bank.data.commit import open_base
+from cinderbank.bank.data.incremental import open_base
 from cinderbank.bank.data.pack_writer import PackWriter, Patched
 from cinderbank.bank.data.patching import pack_bytes, patch_for
 from cinderbank.bank.data.reader import BackupReader

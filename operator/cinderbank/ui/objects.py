@@ -12,7 +12,7 @@ from cinderbank.client.cancellation import TooLate
 from cinderbank.client.cluster import Cluster, kind_named, title
 from cinderbank.client.creation import create_once, with_name
 from cinderbank.client.pvc import lookup
-from cinderbank.client.pvc.plan_swaps import require_still_free
+from cinderbank.client.pvc.plan_rollback_and_undo import require_still_free
 from cinderbank.client.pvc.swaps import ClaimRestore, History
 from cinderbank.client.retry import repeats_of
 from cinderbank.errors import InvalidSpec, SourceGone, format_names

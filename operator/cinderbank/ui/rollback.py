@@ -10,7 +10,7 @@ from cinderbank.api.run_status import shown_bytes
 from cinderbank.bank.catalog.name_resolution import SAME_RUN
 from cinderbank.client.advice import Problem
 from cinderbank.client.cluster import Cluster, credentials_named, title
-from cinderbank.client.pvc.plan_swaps import plan_rollback_to_backup, require_still_free
+from cinderbank.client.pvc.plan_rollback_and_undo import plan_rollback_to_backup, require_still_free
 from cinderbank.client.pvc.swaps import ClaimRestore
 from cinderbank.client.restore.dry_run import Planned, quota_warning
 from cinderbank.client.restore.plan import start_plan

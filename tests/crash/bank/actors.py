@@ -11,7 +11,7 @@ from functools import cache
 from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.data import commit
-from cinderbank.bank.data.commit import open_base
+from cinderbank.bank.data.incremental import open_base
 from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.data.writer import BackupWriter, StoredChunk, encode_chunk
 from cinderbank.bank.format.chunk import Envelope

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field, replace
 from datetime import timedelta
 
 from cinderbank.bank.bank import StoredBank
-from cinderbank.bank.data.commit import open_base
+from cinderbank.bank.data.incremental import open_base
 from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.data.writer import BackupWriter, Journal, SourceIdentity, encode_chunk
 from cinderbank.bank.format.chunk import Envelope

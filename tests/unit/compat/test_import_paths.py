@@ -119,3 +119,15 @@ def test_the_import_of_a_submodule_loads_no_successor_of_its_package():
 
 def test_a_package_that_has_lost_names_keeps_its_files():
     assert (files("cinderbank.ui") / "page/index.html").read_bytes() == get_data("cinderbank.ui", "page/index.html")
+
+
+def test_a_thread_that_has_waited_for_the_import_of_an_old_path_finds_its_names():
+    """It keeps the module that was in sys.modules when it began to wait."""
+    code = """
+import importlib.util, sys
+spec = importlib.util.find_spec("cinderbank.bank.pace")
+held = sys.modules[spec.name] = importlib.util.module_from_spec(spec)
+spec.loader.exec_module(held)
+print(held.Pace.__name__)
+"""
+    assert in_new_process(code) == ["ConcurrencyState"]

@@ -11,7 +11,7 @@ import json
 import sys
 from dataclasses import replace
 
-from cinderbank.bank.data.commit import Base
+from cinderbank.bank.data.incremental import Base
 from cinderbank.bank.data.reader import BackupReader, ChunkListing
 from cinderbank.bank.data.writer import BackupWriter, StoredChunk
 from cinderbank.bank.format.index import Entry, Geometry

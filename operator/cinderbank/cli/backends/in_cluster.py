@@ -42,7 +42,7 @@ from cinderbank.kube.paths import claim_path
 UNSEEN_SECONDS = 900
 """Without --timeout, a command waits so long for the first sign of an operator."""
 SILENT_SECONDS = 24 * 3600
-"""After that, it waits so long for any change. A working operator ends a run without progress sooner (runs/stall.py)."""
+"""After that, it waits so long for any change. A working operator ends a run without progress sooner (runs/wait_limits.py)."""
 
 
 class InCluster:

@@ -11,7 +11,7 @@ from cinderbank.cli.exit_codes import FAILED, OK
 from cinderbank.cli.restore.confirm import review, show_restore_plan
 from cinderbank.cli.restore.swap import run_swap
 from cinderbank.client.cluster import Cluster
-from cinderbank.client.pvc.plan_swaps import Now, Proposal, plan_swap
+from cinderbank.client.pvc.plan_rollback_and_undo import Now, Proposal, plan_swap
 from cinderbank.client.restore.dry_run import Planned
 from cinderbank.client.restore.plan_volumes import from_dry_runs
 from cinderbank.client.restore.requests import RollbackRequest, require_one_volume

@@ -18,7 +18,7 @@ from cinderbank.cli.output.formats import print_json, print_table, say
 from cinderbank.cli.restore.confirm import review, show_sheet
 from cinderbank.client.advice import is_ready, is_stalled
 from cinderbank.client.cluster import Cluster
-from cinderbank.client.pvc.plan_swaps import plan_rollback, plan_undo
+from cinderbank.client.pvc.plan_rollback_and_undo import plan_rollback, plan_undo
 from cinderbank.client.pvc.swaps import REPORTED_ANNOTATION, ClaimRestore, Swap
 from cinderbank.client.restore.plan import Earlier, PlanTable, RestorePlan, start_plan
 from cinderbank.client.restore.requests import RollbackRequest, UndoRequest

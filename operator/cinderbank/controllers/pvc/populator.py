@@ -33,8 +33,8 @@ from cinderbank.restore.pvc.populator import WATCHED_SECONDS, Claim, Filler, Obs
 from cinderbank.restore.pvc_state import ClaimMode
 from cinderbank.runs import intents
 from cinderbank.runs.pvc.interface import CSI_DRIVER, ReclaimPolicy
-from cinderbank.runs.stall import QUEUES
 from cinderbank.runs.state import Phase
+from cinderbank.runs.wait_limits import QUEUES
 
 log = logging.getLogger(__name__)
 

@@ -106,23 +106,20 @@ class KubeClaims:
         return None if found is None else persistent_volume_facts(found)
 
     def find_claim_of(self, volume_id: VolumeId) -> tuple[ClaimFacts, PersistentVolumeFacts] | None:
-        for found in self._list(claim_path(self._namespace)):
-            claim = claim_facts(found)
-            if claim.phase != "Bound" or not claim.volume_name:
-                continue
-            state = claim.uid, found["metadata"]["resourceVersion"]
-            if self._handles.get(state, partial(self._handle_of, claim.volume_name)) != volume_id:
-                continue
-            volume = self.find_persistent_volume(claim.volume_name)
-            if volume is not None and has_volume(claim, volume, volume_id):
-                return claim, volume
-        return None
-
-    def _list(self, path: str) -> Iterator[dict[str, Any]]:
         try:
-            yield from self._api.list_all(path)
+            for found in self._api.list_all(claim_path(self._namespace)):
+                claim = claim_facts(found)
+                if claim.phase != "Bound" or not claim.volume_name:
+                    continue
+                state = claim.uid, found["metadata"]["resourceVersion"]
+                if self._handles.get(state, partial(self._handle_of, claim.volume_name)) != volume_id:
+                    continue
+                volume = self.find_persistent_volume(claim.volume_name)
+                if volume is not None and has_volume(claim, volume, volume_id):
+                    return claim, volume
         except SourceGone as error:  # the list has expired between two pages
             raise Unavailable(error.message) from error
+        return None
 
     def _handle_of(self, name: str) -> str:
         found = self.find_persistent_volume(name)
@@ -184,9 +181,12 @@ class KubeClaims:
             )
 
     def pods_using(self, claim: str) -> Sequence[PodFacts]:
-        with _replacing():
-            listed = self._list(f"{namespace_path(self._namespace)}/pods")
-            return [_pod_facts(each) for each in listed if _uses(each, claim)]
+        try:
+            with _replacing():
+                listed = self._api.list_all(f"{namespace_path(self._namespace)}/pods")
+                return [_pod_facts(each) for each in listed if _uses(each, claim)]
+        except SourceGone as error:  # the list has expired between two pages
+            raise Unavailable(error.message) from error
 
     def delete_pod(self, pod: PodFacts) -> None:
         with _replacing():
@@ -242,10 +242,11 @@ def _uses(pod: Mapping[str, Any], claim: str) -> bool:
 
 def _pod_facts(found: Mapping[str, Any]) -> PodFacts:
     metadata, has_ended = found["metadata"], (found.get("status") or {}).get("phase") in ("Succeeded", "Failed")
-    owners = metadata.get("ownerReferences") or ()
-    has_controller = has_ended or any(each.get("controller") for each in owners)
-    names = {(each.get("apiVersion"), each.get("kind")): each["name"] for each in owners}
-    stateful_set = names.get(("apps/v1", "StatefulSet"), "")
+    has_controller = has_ended or any(each.get("controller") for each in metadata.get("ownerReferences") or ())
+    owners = {
+        (each.get("apiVersion"), each.get("kind")): each["name"] for each in metadata.get("ownerReferences") or ()
+    }
+    stateful_set = owners.get(("apps/v1", "StatefulSet"), "")
     return PodFacts(
         metadata["name"],
         metadata["uid"],

@@ -18,9 +18,9 @@ from cinderbank.facts import GIB, Device, JobFailed, JobRunning, NoDevice, Volum
 from cinderbank.runs import intents
 from cinderbank.runs.retry import poll_seconds
 from cinderbank.runs.rules import POLL_SECONDS, L, age_seconds, counted, delete_volumes, end_transfer, settling
-from cinderbank.runs.stall import worked_seconds
 from cinderbank.runs.state import M, Observed, Temporary, Transport, TransportChoice, known
 from cinderbank.runs.steps import Effect, Step, TickContext, Wait, owner_of
+from cinderbank.runs.wait_limits import worked_seconds
 
 ATTACHED = frozenset({"reserved", "attaching", "in-use", "detaching"})
 OFFERED = "awaiting-transfer"

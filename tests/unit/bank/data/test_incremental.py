@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from cinderbank.bank import layout
 from cinderbank.bank.data import writer
-from cinderbank.bank.data.commit import choose_base
+from cinderbank.bank.data.incremental import choose_base
 from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.format.records import BaseRef, Intent, Seal
 from cinderbank.bank.layout import AttemptRef, SessionRef

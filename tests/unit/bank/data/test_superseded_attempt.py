@@ -7,7 +7,7 @@ from collections.abc import Callable
 import pytest
 
 from cinderbank.bank import layout
-from cinderbank.bank.data.commit import open_base
+from cinderbank.bank.data.incremental import open_base
 from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.format.index import Geometry
 from cinderbank.bank.format.records import BaseRef

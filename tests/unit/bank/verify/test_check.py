@@ -440,7 +440,7 @@ def test_the_next_backup_after_a_check_heals() -> None:
 
 def test_many_sessions_are_asked_for_by_few_lists(monkeypatch: pytest.MonkeyPatch) -> None:
     """More sessions than listings may be open: still right, only dearer."""
-    monkeypatch.setattr("cinderbank.bank.data.reader.OPEN_LISTINGS", 2)
+    monkeypatch.setattr("cinderbank.bank.metadata.chunk_presence.OPEN_LISTINGS", 2)
     volume = Volume(sample("rrrrrrrr"))
     for number in range(6):
         volume.write((number % 7) * CHUNK, bytes([number + 1]) * 50)

@@ -14,7 +14,7 @@ from typing import Any
 from cinderbank.api.view import stored
 from cinderbank.client.cluster import Cluster, kind_and_name
 from cinderbank.client.pvc import lookup
-from cinderbank.client.pvc import undo as undoing
+from cinderbank.client.pvc import revertible_restores as undoing
 from cinderbank.client.pvc.lookup import Selected, require_room
 from cinderbank.client.pvc.swaps import ClaimRestore, History, Swap, digest, members, replacing
 from cinderbank.client.restore import common_run, dry_run

@@ -1,0 +1,160 @@
+"""Chooses the base (the parent) of an incremental backup, and finds the chunks that can be reused.
+
+The existence of an object is no reason to reuse it: the manifest of a pinned backup must say which bytes it holds. A
+chunk that is known to be damaged, is missing, has another size than the index says, is in an archive or is under a data
+key that we lack is stored again (`bank.metadata.chunk_presence`).
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Iterator
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from itertools import groupby
+
+from cinderbank.bank import layout
+from cinderbank.bank.data.patching import merged_layers, patches_kept
+from cinderbank.bank.data.reader import BackupReader
+from cinderbank.bank.data.writer import StoredChunk
+from cinderbank.bank.format.index import GROUP_CHUNKS, Entry, Geometry
+from cinderbank.bank.format.manifest import Manifest
+from cinderbank.bank.format.records import BaseRef
+from cinderbank.bank.layout import SealKey
+from cinderbank.bank.metadata import state
+from cinderbank.bank.metadata.chunk_presence import ChunkListing
+from cinderbank.bank.metadata.damage_reports import Damage, known_damage
+from cinderbank.bank.metadata.inventory import read_rolls
+from cinderbank.bank.metadata.keyring import BackupKeys, Keyring
+from cinderbank.bank.store import redundancy
+from cinderbank.bank.store.interface import ObjectStore
+from cinderbank.errors import CinderbankError
+from cinderbank.facts import BackupId, VolumeId
+from cinderbank.ports.bank import BackupDescription
+
+log = logging.getLogger(__name__)
+
+
+CANDIDATES = 16
+"""The maximum number of backups of a volume to try as a base, newest first, before a full backup is made."""
+UNREADABLE = redundancy.DAMAGE
+"""Errors that make a base unusable, so that its chunks are stored again. Outages are not among them."""
+
+
+def choose_base(store: ObjectStore, site: str, volume_id: VolumeId) -> tuple[BaseRef, ...]:
+    """Return the newest backup of this volume at this site that is sealed and not deleted, as a tuple of one; else an
+    empty tuple.
+
+    Sends one LIST of the volume's own backups, then three small reads for each backup that is tried.
+    """
+    prefix = layout.backups_prefix(site, volume_id)
+    for backup_id in sorted(state.sessions_below(store, prefix), reverse=True)[:CANDIDATES]:
+        key = SealKey(site, backup_id, volume_id)
+        with suppress(*UNREADABLE):
+            if state.committed(store, *key) and state.has_manifest(store, key):
+                return (BaseRef(*key),)
+    return ()
+
+
+def previous_backup(
+    store: ObjectStore, site: str, volume_id: VolumeId, keys: Keyring | None
+) -> BackupDescription | None:
+    """Return the description of the backup that `choose_base` would choose now; None when there is none or it cannot
+    be read."""
+    for ref in choose_base(store, site, volume_id):
+        with suppress(*UNREADABLE):
+            manifest = state.open_manifest(store, SealKey(site, ref.backup_id, volume_id), keys)
+            return None if manifest is None else manifest.description
+    return None
+
+
+def open_base(
+    store: ObjectStore, ref: BaseRef, volume_id: VolumeId, geometry: Geometry, keys: BackupKeys | None = None
+) -> Base | None:
+    """Check a base that our intent pins ALREADY (W2). Returns None when its chunks cannot be reused: it is deleted,
+    damaged or incompatible, or a damage report cannot be read.
+
+    The tombstone is read last: so when a deletion writes a tombstone and then finds no seal, no session borrowed chunks
+    afterwards. A roll replaces a tombstone that was lost, or that is not copied yet. Raises only errors that say
+    nothing about the base: an outage, a missing right.
+    """
+    if ref.volume_id not in (None, volume_id):
+        return None
+    try:
+        of_volume = read_rolls(store, ref.site, volume_id)
+        if any(ref.backup_id in roll.over for _, roll in of_volume):
+            return None
+        key = SealKey(ref.site, ref.backup_id, volume_id)
+        manifest = state.open_manifest(store, key, None if keys is None else keys.ring)
+        if manifest is None or state.has_tomb(store, *key.session):
+            return None
+        # Hashes under another key (or none) cannot be compared. Without this check unencrypted chunks would be reused in
+        # an encrypted backup, too.
+        ours = geometry.chunk_bytes, None if keys is None else keys.hash_key_id
+        if (manifest.geometry.chunk_bytes, manifest.hash_key) != ours:
+            return None
+        reader = BackupReader(store, ref.site, manifest, None if keys is None else keys.ring)
+        listing = ChunkListing(store)
+        listing.prefetch(manifest.sessions)
+        return Base(reader, geometry, known_damage(store, frozenset(manifest.sessions)), listing)
+    except UNREADABLE as error:
+        log.warning("backup %s cannot be a base: %s", ref.backup_id, error.message)
+        return None
+
+
+@dataclass(eq=False, repr=False)
+class Base:
+    """A backup whose chunks a new one may reuse. Memory: one index part and a ChunkListing. NOT thread-safe."""
+
+    _reader: BackupReader
+    _geometry: Geometry
+    _damage: Damage
+    _listing: ChunkListing
+    unreadable: CinderbankError | None = None
+    """The error that ended `lent` early: an index part is lost or damaged."""
+
+    @property
+    def backup_id(self) -> BackupId:
+        return self._reader.manifest.description.backup_id
+
+    @property
+    def manifest(self) -> Manifest:
+        return self._reader.manifest
+
+    def lent(self) -> Iterator[StoredChunk | None]:
+        """Yield, for chunk 0, 1, ..., the stored chunk that can be reused if its bytes are the same; None for holes,
+        for lost chunks, and where the length of the chunk has changed."""
+        for _, group in groupby(self._each(), key=lambda each: each[0] // GROUP_CHUNKS):
+            chunks = [chunk for _, chunk in group]
+            merged = merged_layers(pack for each in chunks if each for pack in each.packs)
+            for each in chunks:
+                yield (
+                    replace(each, merges=len(each.packs) - patches_kept(each.packs, merged))
+                    if each and merged
+                    else each
+                )
+
+    def _each(self) -> Iterator[tuple[int, StoredChunk | None]]:
+        try:
+            for entry in self._reader.entries():
+                if entry.index >= self._geometry.chunk_count:
+                    return
+                yield entry.index, None if entry.is_hole else self._lent(entry)
+        except UNREADABLE as error:
+            self.unreadable = error
+
+    def _lent(self, entry: Entry) -> StoredChunk | None:
+        if self._geometry.chunk_length(entry.index) != self._reader.geometry.chunk_length(entry.index):
+            return None
+        has_our_blocks = self._geometry.block_bytes == self._reader.geometry.block_bytes
+        if entry.packs and not has_our_blocks:
+            return None
+        objects = self.manifest.objects(entry)
+        for each in objects:
+            if self._damage.has_chunk(each.ref, each.number):
+                return None
+            if not self._listing.may_lend_object(*each, self._reader.keys):
+                return None
+        has_hashes = entry.hashes is not None and has_our_blocks and entry.hashes.number < self._geometry.object_count
+        hashes = self.manifest.resolved(entry.hashes) if entry.hashes and has_hashes else None
+        return StoredChunk(objects[0].ref.session, entry, objects[1:], hashes)
