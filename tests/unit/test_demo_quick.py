@@ -83,7 +83,9 @@ def test_different_hashes_fail_the_demo():
 @pytest.mark.parametrize(("send", "number"), [(os.killpg, signal.SIGINT), (os.kill, signal.SIGTERM)])
 def test_an_interrupted_demo_leaves_no_process(tmp_path, send, number):
     setup = """
+import signal
 from tests.demo.simulated_cloud import Silence
+signal.signal(signal.SIGINT, signal.default_int_handler)  # a shell's background job inherits an ignored SIGINT
 answer_to = SimulatedCloud.answer_to
 def stalling(cloud, request):
     if not request.path.endswith("/file"):
