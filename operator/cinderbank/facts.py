@@ -273,6 +273,11 @@ class Loss:
     reason: str
     message: str
 
+    @classmethod
+    def of_damage(cls, backup_id: str, why: str = "a check or a restore drill found it damaged") -> Loss:
+        command = f"cinderbank bank check {backup_id} --level full"
+        return cls("BackupDamaged", f"backup {backup_id}: {why}. Make a new backup; `{command}` shows what is lost")
+
 
 BANK_GONE = "BankGone"
 """The reason of a `Loss` when the bucket holds no bank any more, or another one."""

@@ -224,6 +224,9 @@ class FakeBank:
             encryption=source.encryption,
         )
 
+    def damaged_backups(self):
+        return frozenset((self.sessions[each].site, each) for each in self.different)
+
     def report_difference(self, site: str, backup_id: BackupId, volume_id: VolumeId, drill: str) -> bool:
         with self.faults.effect("report_difference"):
             if not self.is_read_only:

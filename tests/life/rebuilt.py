@@ -6,6 +6,7 @@ from cinderbank.api.kinds import RESOURCES
 from cinderbank.api.view import VolumeBackup, VolumeBackupPolicy
 from cinderbank.kube.paths import collection_path, namespace_path, object_path
 from cinderbank.model import API_VERSION
+from tests.life import events
 from tests.life.clock import DAY, HOUR, MINUTE
 from tests.life.life import Life
 
@@ -172,6 +173,18 @@ def a_dated_backup_takes_no_later_snapshot(scene):
     ):
         scene.new("VolumeBackup", name, source=source, backupID=backup_id, **PLACES)
         assert (scene.backup(name).status.phase, scene.backup(name).condition("Ready").reason) == ("Failed", reason)
+
+
+def an_adopted_backup_that_is_damaged_is_never_ready(scene):
+    scene.run(DAY)
+    damaged = events.damage_a_backup_and_check(scene.life)
+    scene.run(20 * MINUTE)
+    scene.rebuild()
+    statuses = []
+    scene.site.on_tick = lambda key: key.name == "old" and statuses.append(scene.backup("old").holds("Ready"))
+    scene.new("VolumeBackup", "old", source={"volumeID": damaged.volume_id}, backupID=damaged.id, **PLACES)
+    assert statuses and not any(statuses)
+    assert scene.backup("old").status.adopted and scene.backup("old").condition("Ready").reason == "BackupDamaged"
 
 
 def commands_schedule_and_delete(scene):

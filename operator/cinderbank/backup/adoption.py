@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from dataclasses import dataclass, replace
 
 from cinderbank import lineage
 from cinderbank.backup.sets import CONSISTENT_TAG, SET_TAG, TOGETHER_TAG
 from cinderbank.backup.steps import BackupMemory, BackupObserved, DeletionPolicy
-from cinderbank.errors import InvalidSpec, SourceGone
-from cinderbank.facts import BankFacts, Condition
+from cinderbank.errors import DataCorrupt, InvalidSpec, SourceGone, Unsupported
+from cinderbank.facts import BankFacts, Condition, Loss
 from cinderbank.ports.bank import BackupDescription, source_of
 from cinderbank.runs.pvc.interface import ClaimedVolume, from_tags, is_object_name
 from cinderbank.runs.retry import concluded
@@ -30,6 +31,8 @@ def with_earlier(seen: BackupObserved, context: TickContext) -> BackupObserved:
     backup_id = known(seen.request.earlier).backup_id
     if backup_id is None or (about := context.bank.find(backup_id, context.site)) is None:
         return seen
+    with suppress(DataCorrupt, Unsupported):  # a BankCheck shows a report that cannot be read
+        seen = replace(seen, is_earlier_damaged=(context.site, backup_id) in context.bank.damaged_backups())
     return replace(seen, earlier=about, bank=context.bank.observe(context.site, backup_id))
 
 
@@ -91,6 +94,7 @@ class Adopt(Step):
             server_description=None if o.request.server else about.server,
             intents=(),
             adopted=True,
+            loss=Loss.of_damage(about.backup_id) if o.is_earlier_damaged else None,
             ignores_delete=self.ignores_delete or None,
         )
         return concluded(memory, Outcome(Phase.COMPLETED, ADOPTED, message, o.now, final=True))

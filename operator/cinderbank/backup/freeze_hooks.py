@@ -189,17 +189,23 @@ def _is_checking(state: SetMemory) -> bool:
 
 
 def _check(o: BackupObserved, pods: Hooks, state: SetMemory) -> SetMemory:
-    """Moves on when each Pod of each hook can take part, or is given up. They are listed anew each time."""
+    """Moves on when each Pod of each hook can take part, or is given up. They are listed anew each time.
+
+    A Pending Pod is waited for, because its start would invalidate the freeze. If it stays Pending, that is no problem.
+    """
     replies: list[_Reply] = []
+    starting: list[_Reply] = []
     for hook in known(o.request.set).hooks:
         try:
+            if pod := pods.pending_pod(hook):
+                starting.append(_Reply(hook, None, Answer(False, Problem("HookUnreachable", f"Pod {pod} is Pending"))))
             targets = pods.targets(hook)
             replies += _replies(hook, targets, pods.check(state.leader, hook, targets))
         except CinderbankError as error:
             replies.append(_not_found(hook, error))
-    state = _with_silence(state, any(each.is_silent and each.answer != BUSY for each in replies), o.now)
+    state = _with_silence(state, any(each.is_silent and each.answer != BUSY for each in replies + starting), o.now)
     is_patient = _silence(state, o.now) <= MISSING_POD
-    pending = [each for each in _pending(o, state, replies) if is_patient or each.answer == BUSY]
+    pending = [each for each in _pending(o, state, replies + starting) if is_patient or each.answer == BUSY]
     decided = _with_problems(state, [each for each in replies if each not in pending])
     if _has_failed(decided):
         return thawing(o, decided)

@@ -188,6 +188,9 @@ class Hooks(Protocol):
     def targets(self, hook: Hook) -> Sequence[Target]:
         """One for each Pod of the hook that may write. Raises Permanent if it cannot or may not run, and Retryable."""
 
+    def pending_pod(self, hook: Hook) -> str:
+        """The name of a Pod of the hook in which nothing runs yet, or an empty string. Raises like `targets`."""
+
     def check(self, token: str, hook: Hook, targets: Sequence[Target]) -> Sequence[Answer]:
         """Whether `freeze` could begin now. Runs no command of the hook. An obstacle that may pass is not over."""
 

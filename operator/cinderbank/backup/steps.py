@@ -99,7 +99,7 @@ class BackupMemory(Memory):
     """What the seal claims."""
     set: SetMemory | None = None
     loss: Loss | None = None
-    """Written by `controllers.bank.lost_backups`; ticks only keep it."""
+    """Set by the adoption of a damaged backup, and kept current by `controllers.bank.lost_backups`."""
     source_tags: Mapping[str, str] | None = None
     """With the next field and `claim`: what `backup.source` has found."""
     server_description: str | None = None
@@ -134,6 +134,7 @@ class BackupObserved(Observed):
     """Observed only just before the volume is pinned."""
     earlier: BackupDescription | None = None
     """The backup that `request.earlier` names. Observed only until it is adopted."""
+    is_earlier_damaged: bool = field(default=False, kw_only=True)
     is_bank_read_only: bool = field(default=False, kw_only=True)
 
 

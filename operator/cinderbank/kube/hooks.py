@@ -55,7 +55,15 @@ class PodHooks:
     answer_seconds: float = 10.0
     """A request to a lost node hangs until the client's timeout, and other Pods may be frozen meanwhile."""
 
+    def pending_pod(self, hook: Hook) -> str:
+        return self._list_pods(hook)[1]
+
     def targets(self, hook: Hook) -> Sequence[Target]:
+        pods, _ = self._list_pods(hook)
+        return [Target(hook.name, pod["metadata"]["name"], _container(pod, hook.container)) for pod in pods]
+
+    def _list_pods(self, hook: Hook) -> tuple[list[Raw], str]:
+        """Returns the Pods that may write, and the name of one that has not started."""
         labels = ",".join(f"{key}={value}" for key, value in sorted(hook.labels.items()))
         pods, starting = [], ""
         try:
@@ -74,7 +82,7 @@ class PodHooks:
         if not 1 <= len(pods) <= MOST_PODS:
             count = f"more than {MOST_PODS} running Pods have" if pods else "no running Pod has"
             raise InvalidSpec(f"{count} the labels {labels}; check podSelector", reason="HookPodsMismatch")
-        return [Target(hook.name, pod["metadata"]["name"], _container(pod, hook.container)) for pod in pods]
+        return pods, starting
 
     def check(self, token: str, hook: Hook, targets: Sequence[Target]) -> Sequence[Answer]:
         return self._ask_all("check", token, hook, targets)

@@ -175,6 +175,9 @@ class Bank(Protocol):
         """Why the bank has, or may have, a backup of the claim with this namespace and name. Empty only if it has the id
         `bank_id`, and every volume of every site is known not to have had the claim. Idempotent read."""
 
+    def damaged_backups(self) -> frozenset[tuple[str, BackupId]]:
+        """Site and id of each backup that is reported as damaged. Raises the error of a report that cannot be read."""
+
     def find_chunks(self, site: str, backup_id: BackupId) -> ChunksFound:
         """Whether the chunks of this backup exist: one LIST request for a thousand of them, up to a limit. Idempotent read.
         Raises SourceGone (BackupNotFound)."""

@@ -191,7 +191,7 @@ def _ask(bank: StoredBank, backup: _Backup, damaged: Set[SessionRef]) -> Loss | 
             " bring the backup back from a copy or from versions of the bucket (docs/bank-cli.md)",
         )
     if backup.session in damaged:
-        return _damaged(backup, "a check or a restore drill found it damaged")
+        return Loss.of_damage(backup_id)
     if not backup.reason:
         return None
     # Objects are brought back in any order: the seal alone does not make it Ready again.
@@ -205,12 +205,7 @@ def _ask(bank: StoredBank, backup: _Backup, damaged: Set[SessionRef]) -> Loss | 
 
 
 def _damaged(backup: _Backup, why: str) -> Loss:
-    backup_id = backup.session.backup_id
-    return Loss(
-        DAMAGED,
-        f"backup {backup_id}: {clipped(why, MAX_QUOTED_CHARACTERS)}. Make a new backup; `cinderbank bank check"
-        f" {backup_id} --level full` shows what is lost",
-    )
+    return Loss.of_damage(backup.session.backup_id, clipped(why, MAX_QUOTED_CHARACTERS))
 
 
 def _bank_gone(why: str) -> Loss:
