@@ -105,6 +105,18 @@ def test_a_pending_pod_spoils_the_snapshots_only_if_it_starts(phase, reason):
     assert shop.work().check().reasons("Consistent") == [reason]
 
 
+def test_nothing_is_frozen_until_a_pending_replica_has_started():
+    shop = Shop(1, hook())
+    status = add_pod(shop.kube, "db-1", "db")["status"]
+    status["phase"] = "Pending"
+    work_for(shop, 100)
+    assert not shop.pods.freezes and "Pod db-1 is Pending" in condition(shop.raw(shop.keys[0]), "Ready")["message"]
+    shop.restart()
+    status["phase"] = "Running"
+    assert shop.work().check().reasons("Consistent") == ["HooksHeld"]
+    assert {pod for pod, _ in shop.pods.freezes} == {"db-0", "db-1"}
+
+
 def test_two_sets_with_the_same_pods_take_turns():
     shop = Shop(1, hook("db"), hook("fs"))
     shop.add("second", 1, hook("db"), hook("fs"))

@@ -225,7 +225,7 @@ class FakeBank:
         )
 
     def damaged_backups(self):
-        return frozenset((self.sessions[each].site, each) for each in self.different)
+        return frozenset(("site-a", each) for each in self.different)
 
     def report_difference(self, site: str, backup_id: BackupId, volume_id: VolumeId, drill: str) -> bool:
         with self.faults.effect("report_difference"):
