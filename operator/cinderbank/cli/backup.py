@@ -32,9 +32,9 @@ MOST_TAGS = 32
 
 @options(
     Option("volumes", nargs="*", metavar="VOLUME", help="name or id of a Cinder volume"),
-    names("--claim", "back up the volume of this PersistentVolumeClaim"),
+    names("--pvc", "back up the volume of this PersistentVolumeClaim (PVC)", was="--claim"),
     names("--server", "back up all volumes of the Nova server with this name or id together"),
-    Option("--all", action="store_true", help="back up every volume of the project"),
+    Option("--all-volumes", was="--all", action="store_true", help="back up every volume of the project"),
     names(
         "--exclude", "with --all: leave out the volumes with this id, name or pattern, such as 'scratch-*'", "VOLUME"
     ),

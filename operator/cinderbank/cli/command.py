@@ -14,6 +14,7 @@ from datetime import timedelta
 from inspect import getdoc
 from typing import Any, NoReturn, TypeVar
 
+from cinderbank.cli import abbreviations
 from cinderbank.cli.bank_config.location import FILE_VARIABLE, place_of
 from cinderbank.cli.exit_codes import INTERRUPTED, LOCAL_FILE, USAGE, exit_code
 from cinderbank.cli.output.sanitize import printable
@@ -31,11 +32,15 @@ class Option:
     An option with a `variable` is required, unless that environment variable has its value. One with a `successor` is
     deprecated: it works, and prints a warning that ends with that text. `resolve` gets its value and all arguments, and
     returns what the command sees. `words` are offered by completion.
+
+    `was` is the original name of a renamed option. That name and its abbreviations work without a warning, and it
+    remains the name in the parsed arguments.
     """
 
     def __init__(
         self,
         *names: str,
+        was: str = "",
         variable: str = "",
         successor: str = "",
         resolve: Callable[[Any, argparse.Namespace], object] | None = None,
@@ -44,6 +49,10 @@ class Option:
     ) -> None:
         self.names, self.variable, self.successor, self.how = names, variable, successor, how
         self.resolve, self.words = resolve, words
+        self.was = was
+        if was:
+            self.names += (was,)
+            how["dest"] = was.lstrip("-").replace("-", "_")
         if successor:
             how["help"] = f"{how['help']} (deprecated; {successor})"
 
@@ -99,9 +108,17 @@ def parser_of(program: str, description: str | None, declared: Sequence[Option |
     return parser
 
 
+def expand_abbreviations(
+    command: str, declared: Sequence[Option | Sequence[Option]], words: Sequence[str]
+) -> list[str]:
+    original = [name for each in flattened(declared) for name in ((each.was,) if each.was else each.names)]
+    return abbreviations.expand(command, original, words)
+
+
 def parse(command: str, function: Function, words: Sequence[str]) -> argparse.Namespace:
     """Reads the arguments of a command. Raises SystemExit after --help, and with USAGE if they are wrong."""
     parser = parser_of(f"cinderbank {command}", getdoc(function), vars(function)["options"])
+    words = expand_abbreviations(command, options_of(function), words)
     parsed, left = parser.parse_known_args(words)
     if left:  # only this reads names between options, but it can lose the `--` before a name with a dash
         parsed = parser.parse_intermixed_args(words)
@@ -190,8 +207,8 @@ def pairs(name: str, metavar: str, text: str) -> Option:
     return Option(name, type=pair, action="append", default=[], metavar=metavar, help=f"{text}; can be repeated")
 
 
-def names(name: str, text: str, metavar: str = "NAME") -> Option:
-    return Option(name, action="append", default=[], metavar=metavar, help=f"{text}; can be repeated")
+def names(name: str, text: str, metavar: str = "NAME", *, was: str = "") -> Option:
+    return Option(name, was=was, action="append", default=[], metavar=metavar, help=f"{text}; can be repeated")
 
 
 # Options that many commands have.
@@ -224,4 +241,4 @@ BANK_AND_OUTPUT = (BANK, *CLUSTER, OUTPUT)
 
 DRY_RUN = Option("--dry-run", action="store_true", help="only show what would be done")
 AGREEMENT = [DRY_RUN, Option("-y", "--yes", action="store_true", help="do it without asking")]
-"""Every command that changes something has these two, also if it never asks."""
+"""Commands that change something have these two, also if they never ask."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import argparse
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from contextlib import suppress
 
 from cinderbank.cli import registry
@@ -54,11 +54,12 @@ def _candidates(before: list[str], last: str) -> Iterable[str]:
         if registry.split([*before, "-"]).rest != ["-"]:  # after an unknown word, or in the place of an option's value
             return ()
         names = (name.rpartition(" ") for name in registry.COMMANDS if name not in registry.DEPRECATED)
-        return [word for group, _, word in names if group == line.name]
+        commands = [word for group, _, word in names if group == line.name]
+        return _preferred(commands, {alias.split()[-1] for alias in registry.ALIASES}, last)
     declared = [each for each in flattened(cached_help(line.name).options) if each.is_offered]
     known = {word: option for option in declared for word in option.names}
     if last.startswith("-"):
-        return known
+        return _preferred(known, {each.was for each in declared}, last)
     option = known.get(before[-1]) if before[-1].startswith("-") else None
     if option is None or option.how.get("action") == "store_true":
         option = next((each for word, each in known.items() if not word.startswith("-")), Option(""))
@@ -67,6 +68,11 @@ def _candidates(before: list[str], last: str) -> Iterable[str]:
     if option.names[-1] not in _OF_CLUSTER or "--context" not in known or line.name.startswith("bank "):
         return ()
     return _names(option.names[-1], line.arguments)
+
+
+def _preferred(words: Collection[str], aliases: Collection[str], typed: str) -> Collection[str]:
+    """Offers an alias only if nothing else matches, or if it is typed in full."""
+    return [each for each in words if each.startswith(typed) and (each not in aliases or each == typed)] or words
 
 
 def _names(option: str, words: list[str]) -> Iterable[str]:

@@ -36,7 +36,8 @@ PATIENCE_SECONDS = 300.0
         help="KIND/NAME, such as backup/db-x7k2p or policy/db; or the id of a backup",
     ),
     Option(
-        "--all",
+        "--all-backups",
+        was="--all",
         action="store_true",
         help="the arguments are volumes or claims: delete all their backups of this site and namespace",
     ),

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import argparse
 import sys
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from itertools import takewhile
 
 from cinderbank.cli import registry
-from cinderbank.cli.command import guarded, parse, parser_of, warn_deprecated
+from cinderbank.cli.command import expand_abbreviations, guarded, parse, parser_of, warn_deprecated
 from cinderbank.cli.exit_codes import OK, USAGE
 from cinderbank.cli.help_cache import cached_help
 from cinderbank.cli.output import streams
@@ -29,7 +29,9 @@ def run(words: Sequence[str]) -> int:
         case name, rest if name in registry.GROUPS:
             return _list_commands(name, rest[0] if rest else "")
         case name, rest if {"-h", "--help"} & set(takewhile("--".__ne__, rest)):
-            parser_of(f"cinderbank {name}", *cached_help(name)).parse_known_args(line.arguments)
+            description, declared = cached_help(name)
+            parser = parser_of(f"cinderbank {name}", description, declared)
+            parser.parse_known_args(expand_abbreviations(name, declared, line.arguments))
     if line.name in registry.SERVICES:
         with streams.stdout_required():
             return _run_line(line)
@@ -60,10 +62,9 @@ def main(command: str, arguments: argparse.Namespace) -> int:
 def _list_commands(name: str, word: str) -> int:
     """`word` came in the place of a command of this group."""
     group, program = registry.GROUPS[name], f"cinderbank {name}".rstrip()
-    commands = listing({words: each.summary for words, each in registry.below(name).items()})
-    parser = parser_of(program, f"{group.description}\n\ncommands:\n{commands}", group.early)
+    parser = parser_of(program, "\n\n".join([group.description, *_sections(name)]), group.early)
     parser.usage = f"{program} {group.usage}"
-    parser.epilog = f"`{program} {group.usage.split()[0]} --help` shows the options of a command."
+    parser.epilog = f"`{program} {group.usage.split()[0]} --help` shows the options and examples of a command."
     if word in ("-h", "--help", "help"):
         parser.print_help()
         return OK
@@ -71,6 +72,15 @@ def _list_commands(name: str, word: str) -> int:
     if word:
         print(f"\n{program}: there is no {'' if name else 'command '}{word!r}", file=sys.stderr)
     return USAGE
+
+
+def _sections(group: str) -> Iterator[str]:
+    """Lists the commands of a group under their headings, followed by the group's examples."""
+    prefix = f"{group} ".lstrip()
+    for heading, commands in registry.SECTIONS.items():
+        if texts := {name.removeprefix(prefix): it.summary for name, it in commands.items() if name.startswith(prefix)}:
+            yield f"{heading}:\n{listing(texts)}"
+    yield "\n  ".join(["Examples:", *registry.GROUPS[group].examples])
 
 
 def listing(texts: dict[str, str]) -> str:

@@ -27,7 +27,7 @@ class CommandHelp(NamedTuple):
 
 
 def cached_help(command: str) -> CommandHelp:
-    found = _stored()[command]
+    found = _stored()[registry.ALIASES.get(command, command)]
     declared = found["options"]
     return CommandHelp(
         found["help"], [list(map(_option, it)) if isinstance(it, list) else _option(it) for it in declared]
@@ -45,13 +45,14 @@ def _option(stored: dict[str, Any]) -> Option:
         how["help"] = argparse.SUPPRESS  # argparse compares it by identity
     option = Option(*stored["names"], words=stored.get("words", ()), **how)
     option.successor = stored.get("successor", "")  # its help has that already
+    option.was = stored.get("was", "")  # and so have its names
     return option
 
 
 def render() -> str:
     """Returns the content of help_cache.json. Imports every command."""
     commands = []
-    for name in (each for each in registry.COMMANDS if each not in registry.GROUPS):
+    for name in registry.documented():
         function = registry.load(name)
         declared = [_plain(it) if isinstance(it, Option) else list(map(_plain, it)) for it in vars(function)["options"]]
         lines = ",".join(f"\n  {json.dumps(each)}" for each in declared)
@@ -61,5 +62,5 @@ def render() -> str:
 
 def _plain(option: Option) -> dict[str, Any]:
     how = {name: option.how[name] for name in _SHOWN if name in option.how and not callable(option.how[name])}
-    more = {"words": list(option.words), "successor": option.successor}
+    more = {"words": list(option.words), "successor": option.successor, "was": option.was}
     return {"names": option.names, **how, **{name: value for name, value in more.items() if value}}

@@ -113,9 +113,18 @@ def _file(name: str, text: str) -> Option:
     ),
     Option("--lock-days", type=number(1, MOST_DAYS), metavar="DAYS", help="for at least so many days"),
     AT,
-    _file("--clouds", "the clouds.yaml; by default where OpenStack's clients look for it"),
     Option(
-        "--cloud", metavar="NAME", help="the cloud in that file; by default OS_CLOUD, a sourced openrc, or the only one"
+        "--clouds-file",
+        was="--clouds",
+        type=Path,
+        metavar="FILE",
+        help="the clouds.yaml; by default where OpenStack's clients look for it",
+    ),
+    Option(
+        "--os-cloud",
+        was="--cloud",
+        metavar="NAME",
+        help="the cloud in that file; by default OS_CLOUD, a sourced openrc, or the only one",
     ),
     Option(
         "--nodes-cloud",

@@ -18,7 +18,7 @@ def commands_reference() -> str:
         "failed or needs you, and 75 that `--timeout` has passed or a server does not answer. The other exit codes are\n"
         "those of [`cinderbank bank`](../bank-cli.md).\n"
     )
-    names = [name for name in registry.COMMANDS if name not in registry.GROUPS]
+    names = registry.documented()
     return "\n".join([head, *(line for name in names for line in _section(name))])
 
 

@@ -21,60 +21,85 @@ class Command(NamedTuple):
     summary: str
 
 
-COMMANDS = {
-    "init": Command("init", "create the Secrets and the bank of a namespace, and check the cloud"),
-    "backup": Command("backup", "back up volumes"),
-    "restore": Command("restore.command", "show a plan, then restore backups as new volumes"),
-    "files": Command("", "list and fetch single files of a backup, without restoring the volume"),
-    "files ls": Command("files.ls", "list a folder of a backup"),
-    "files get": Command("files.get", "fetch files and folders of a backup"),
-    "schedule": Command("schedule", "back up volumes regularly: create a policy, or print its YAML"),
-    "delete": Command("delete", "delete backups with their data, policies and other objects"),
-    "get": Command("get", "list volumes, backups, restores, banks, policies and recovery points"),
-    "describe": Command("describe", "say what an object does, why it waits, and what to do"),
-    "logs": Command("logs", "show the Events and log lines of an object, or the log of the operator"),
-    "wait": Command("wait", "show the progress of backups and restores until they end"),
-    "retry": Command("retry", "repeat a failed backup or restore"),
-    "cancel": Command("cancel", "stop a backup or restore"),
-    "doctor": Command("doctor", "check the installation, the objects and the cloud"),
-    "support-bundle": Command("support_bundle", "write objects and logs into one file, without secrets"),
-    "ui": Command("ui", "serve a web page on localhost that shows volumes and problems, and acts on them"),
-    "bank": Command("", "inspect and maintain a bank; needs neither Kubernetes nor OpenStack"),
-    "bank ls": Command("bank.ls", "list the backups, newest first"),
-    "bank show": Command("bank.show", "show one backup in detail"),
-    "bank stats": Command("bank.stats", "count backups and bytes, by site"),
-    "bank check": Command("bank.check", "check whether backups are complete and undamaged"),
-    "bank repair": Command("bank.repair", "repair lost or damaged metadata (a dry run unless --run)"),
-    "bank history": Command("bank.history", "show when backups were deleted or damaged, from the bucket's versions"),
-    "bank import": Command("bank.import_image", "store a disk image, a block device or stdin as a backup"),
-    "bank export": Command("bank.export", "write the bytes of a backup to a file or to stdout"),
-    "bank serve": Command("bank.serve", "serve a backup as a read-only NBD disk"),
-    "bank copy": Command("bank.copy", "copy backups into another bank"),
-    "bank delete": Command("bank.delete", "delete backups"),
-    "bank prune": Command("bank.prune", "delete old backups by the retention rules of policies"),
-    "bank gc": Command("bank.gc", "delete what no backup needs any more (a dry run unless --run)"),
-    "bank lock": Command("bank.lock", "lock backups again as their seals claim (a dry run unless --run)"),
-    "bank key": Command("", "manage the keys of an encrypted bank"),
-    "bank key ls": Command("bank.key_ls", "list the data keys and the keys that open them"),
-    "bank key generate": Command("bank.key_generate", "create a random key in a new file"),
-    "bank key add": Command("bank.key_add", "add a key that opens the bank"),
-    "bank key remove": Command("bank.key_remove", "remove a key"),
-    "bank key rotate": Command("bank.key_rotate", "add a key, then remove another (deprecated)"),
-    "bank policy": Command("bank.policy", "print the least rights of a site's S3 keys, or the lifecycle rule"),
-    "bank verify-store": Command("bank.verify_store", "test whether the S3 store is fit for a bank"),
-    "completion": Command("completion", "print the completion script for a shell"),
-    "operator": Command(
-        "operator", "run the operator: watch VolumeBackups, VolumeRestores and BackupBanks and work on them"
-    ),
-    "job": Command("job", "do one transfer, check or collection (started by the operator)"),
-    "crds": Command("crds", "print or write the CustomResourceDefinitions"),
-    "version": Command("version", "print the version"),
+SECTIONS = {
+    "Back up and restore": {
+        "backup": Command("backup", "back up volumes, PVCs or servers"),
+        "restore": Command("restore.command", "restore backups as new volumes or PVCs"),
+        "rollback": Command("restore.rollback", "roll PVCs back to a backup in place, or undo a rollback"),
+        "schedule": Command("schedule", "create or change a backup schedule and its retention"),
+        "get": Command("get", "list volumes, backups, restores, policies and other objects"),
+        "delete": Command("delete", "delete backups with their data, policies and other objects"),
+        "ui": Command("ui", "serve the web UI on localhost"),
+    },
+    "Restore files": {
+        "files": Command("", "read files from a backup without restoring the volume"),
+        "files list": Command("files.ls", "list a directory in a backup"),
+        "files get": Command("files.get", "download files and directories from a backup"),
+    },
+    "Monitor and troubleshoot": {
+        "describe": Command("describe", "show the state of an object, its problems and their solutions"),
+        "logs": Command("logs", "show the Events and logs of an object, or the operator's log"),
+        "wait": Command("wait", "show the progress of backups and restores until they finish"),
+        "retry": Command("retry", "retry a failed backup or restore"),
+        "cancel": Command("cancel", "cancel a backup or restore"),
+        "doctor": Command("doctor", "check the installation, the objects and the cloud"),
+        "support-bundle": Command("support_bundle", "collect objects and logs in one archive, without secrets"),
+    },
+    "Set up": {
+        "init": Command("init", "create the Secrets and the BackupBank of a namespace"),
+        "bank policy": Command("bank.policy", "print a least-privilege S3 policy or the lifecycle rule"),
+        "bank verify-store": Command("bank.verify_store", "test whether an object store is suitable for a bank"),
+        "completion": Command("completion", "print the shell completion script"),
+        "version": Command("version", "print the version"),
+    },
+    "Inspect a bank": {
+        "bank": Command("", "work on a bank directly, without Kubernetes or OpenStack"),
+        "bank list": Command("bank.ls", "list the backups, newest first"),
+        "bank show": Command("bank.show", "show the details of one backup"),
+        "bank stats": Command("bank.stats", "show the number and size of the backups of each site"),
+        "bank check": Command("bank.check", "verify that backups are complete and undamaged"),
+        "bank history": Command("bank.history", "show when backups in a versioned bucket were deleted or damaged"),
+    },
+    "Import, export and copy backups": {
+        "bank import": Command("bank.import_image", "store a disk image, a block device or stdin as a backup"),
+        "bank export": Command("bank.export", "write a backup to a disk image or to stdout"),
+        "bank serve": Command("bank.serve", "serve a backup as a read-only NBD disk"),
+        "bank copy": Command("bank.copy", "copy backups into another bank"),
+    },
+    "Maintain a bank": {
+        "bank delete": Command("bank.delete", "delete backups by ID"),
+        "bank prune": Command("bank.prune", "delete old backups according to retention rules"),
+        "bank gc": Command("bank.gc", "run garbage collection (a dry run without --run)"),
+        "bank repair": Command("bank.repair", "repair lost or damaged metadata (a dry run without --run)"),
+        "bank lock": Command("bank.lock", "reapply S3 Object Lock to backups (a dry run without --run)"),
+    },
+    "Manage encryption keys": {
+        "bank key": Command("", "manage the encryption keys of a bank"),
+        "bank key list": Command("bank.key_ls", "list the data keys and the keys that decrypt them"),
+        "bank key generate": Command("bank.key_generate", "write a random encryption key to a new file"),
+        "bank key add": Command("bank.key_add", "add an encryption key to the bank"),
+        "bank key remove": Command("bank.key_remove", "remove an encryption key from the bank"),
+        "bank key rotate": Command("bank.key_rotate", "add a key, then remove another (deprecated)"),
+    },
+    "Run the operator": {
+        "operator": Command("operator", "run the operator, which reconciles the custom resources"),
+        "job": Command("job", "run a transfer, check or garbage collection for the operator"),
+        "crds": Command("crds", "print or write the CustomResourceDefinitions"),
+    },
 }
+"""The commands under the headings of --help, with the everyday commands first."""
+
+ALIASES = {"files ls": "files list", "bank ls": "bank list", "bank key ls": "bank key list"}
+"""Other names of commands. They work without a warning."""
+
+COMMANDS = {name: command for section in SECTIONS.values() for name, command in section.items()}
+SECTIONS["Aliases"] = {alias: Command(COMMANDS[name].module, f"same as {name}") for alias, name in ALIASES.items()}
+COMMANDS |= SECTIONS["Aliases"]
 
 SERVICES = frozenset({"operator", "job"})
 """Commands that programs start. They report errors and handle signals themselves."""
 
-NEED_A_READER = frozenset({"logs", "ui", "files ls", "bank ls", "bank serve"})
+NEED_A_READER = frozenset({"logs", "ui", "files list", "files ls", "bank list", "bank ls", "bank serve"})
 """Commands that may run for long, and only for the one who reads them. They end when stdout or the terminal is lost.
 All other commands finish their work first."""
 
@@ -91,26 +116,42 @@ class Group(NamedTuple):
     """Options of its commands that may also come before the next word."""
     early_successor: str = ""
     """Set if that place is deprecated."""
+    examples: Sequence[str] = ()
 
 
 GROUPS = {
     "": Group(
         "COMMAND [OPTIONS]",
-        "Back up OpenStack Cinder volumes into a bank (an S3 bucket or a directory),\nand restore them at any site that can read it.",
+        "Back up OpenStack Cinder volumes and Kubernetes PVCs into a bank, which is a\n"
+        "backup repository in an S3 bucket or a directory. Restore them at any site\nthat can read the bank.",
         CLUSTER,  # as in kubectl
+        examples=("cinderbank backup --pvc data --wait", "cinderbank restore --pvc data --to-pvc data-copy --wait"),
     ),
-    "files": Group("VERB VOLUME [PATH ...] [OPTIONS]", "Read single files of a backup. docs/files.md has examples."),
+    "files": Group(
+        "COMMAND VOLUME [PATH ...] [OPTIONS]",
+        "Read files from a backup without restoring the volume. See docs/files.md.",
+        examples=("cinderbank files list web /etc", "cinderbank files get web /etc/fstab --to restored"),
+    ),
     "bank": Group(
-        "VERB [--bank BANK] [-o table|json] [OPTIONS]", "Inspect and maintain a bank. docs/bank-cli.md has examples."
+        "COMMAND [--bank BANK] [-o table|json] [OPTIONS]",
+        "Inspect and maintain a bank (a backup repository). See docs/bank-cli.md.",
+        examples=("cinderbank bank list --bank bank.yaml", "cinderbank bank check --bank ./backups"),
     ),
     "bank key": Group(
-        "VERB [--bank BANK] [-o table|json] [OPTIONS]",
-        "Manage the keys of an encrypted bank. Our keys are those in keyFiles of the bank\n"
-        "file. Keys are read from files only, and no chunk is rewritten.",
+        "COMMAND [--bank BANK] [-o table|json] [OPTIONS]",
+        "Manage the encryption keys of a bank. These commands open the bank with the\n"
+        "keys in keyFiles of the bank configuration file. They read keys only from\n"
+        "files, and do not rewrite any backup data. See docs/encryption.md.",
         BANK_AND_OUTPUT,
-        "write it after the verb",
+        "write it after the subcommand",
+        examples=("cinderbank bank key generate new.key", "cinderbank bank key add new.key --bank bank.yaml"),
     ),
 }
+
+
+def documented() -> list[str]:
+    """Returns the commands that have a help text of their own, which excludes groups and aliases."""
+    return [name for name in COMMANDS if name not in GROUPS and name not in ALIASES]
 
 
 def below(group: str) -> dict[str, Command]:

@@ -54,7 +54,8 @@ _NAME = text(lambda given: bool(re.fullmatch("[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?
     [
         Option(
             "-l",
-            "--claims",
+            "--selector",
+            was="--claims",
             type=typed_by(labels_in),
             metavar="LABELS",
             help="the volumes of the claims with these labels, such as app=db",
@@ -63,12 +64,16 @@ _NAME = text(lambda given: bool(re.fullmatch("[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?
     ],
     names("--server", "all volumes of the Nova server with this name, id or pattern"),
     pairs("--property", "NAME=VALUE", "the volumes that have all of these properties in Cinder"),
-    Option("--all", action="store_true", help="every volume of the project, also later ones"),
+    Option("--all-volumes", was="--all", action="store_true", help="every volume of the project, also later ones"),
     names("--exclude", "leave out the volumes with this name, id or pattern", "VOLUME"),
     Option("--name", type=_NAME, help="name of the policy; by default after what it selects"),
     [
         Option(
-            "--at", type=typed_by(time_of_day), metavar="TIME", help="run each day at this time; by default at 02:00"
+            "--daily-at",
+            was="--at",
+            type=typed_by(time_of_day),
+            metavar="TIME",
+            help="run each day at this time; by default at 02:00",
         ),
         Option("--cron", metavar="SCHEDULE", help="run at these times, such as '0 */6 * * *' or @hourly"),
     ],

@@ -20,7 +20,13 @@ from cinderbank.logs import redact
 
 COMMAND = re.compile(r"`(cinderbank|kubectl) ([^`]+)`")
 _OF_CLOUD = ("clouds", "cloud")
-_SAME_AS = {"-n": "--namespace", "-A": "--namespace", "--all-namespaces": "--namespace"}
+_SAME_AS = {
+    "-n": "--namespace",
+    "-A": "--namespace",
+    "--all-namespaces": "--namespace",
+    "--clouds": "--clouds-file",
+    "--cloud": "--os-cloud",
+}
 
 
 def shell_line(words: Iterable[str]) -> str:
@@ -50,11 +56,16 @@ def aimed(advice: str, arguments: argparse.Namespace) -> str:
         if "--help" in words:
             return found[0]
         wanted = _for_kubectl(words, arguments) if found[1] == "kubectl" else _for_cinderbank(words, arguments)
-        present = {_SAME_AS.get(word, word.lstrip("$'").partition("=")[0]) for word in words}
-        more = [f"--{name}={value}" for name, value in wanted.items() if value and f"--{name}" not in present]
+        present = {_canonical(word.lstrip("$'").partition("=")[0]) for word in words}
+        flags = {_canonical(f"--{name}"): value for name, value in wanted.items()}
+        more = [f"{flag}={value}" for flag, value in flags.items() if value and flag not in present]
         return f"{found[0][:-1]} {shell_line(more)}`" if more else found[0]
 
     return COMMAND.sub(completed, advice)
+
+
+def _canonical(flag: str) -> str:
+    return _SAME_AS.get(flag, flag)
 
 
 def _given(arguments: argparse.Namespace, names: Iterable[str]) -> dict[str, object]:

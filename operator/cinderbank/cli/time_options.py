@@ -1,4 +1,4 @@
-"""The options --at and --as-of, and the type of options that are a time in a bank."""
+"""The options --bucket-time and --as-of, and the type of options that are a time in a bank."""
 
 from __future__ import annotations
 
@@ -23,7 +23,8 @@ AS_OF_HELP = (
     " means its end"
 )
 AT = Option(
-    "--at",
+    "--bucket-time",
+    was="--at",
     type=moment,
     metavar="TIME",
     help="read the bank as it was at this time, from the versions in its bucket; `cinderbank bank history` finds the time."

@@ -184,7 +184,7 @@ class InCluster:
             if outcome := run_of(raw).status.outcome:
                 say(f"{title(raw)} is already {outcome.phase}")
             elif why is TooLate.SWAPPING:
-                undo = command(self._arguments, "restore", "--undo", title(raw))
+                undo = command(self._arguments, "rollback", "--undo", title(raw))
                 say(f"{title(raw)} cannot be canceled any more, as Pods may use the new volumes. {undo} goes back.")
                 code = FAILED
             else:

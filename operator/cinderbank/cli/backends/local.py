@@ -76,7 +76,8 @@ class Local:
         """Raises InvalidSpec for an option that needs a cluster."""
         for option in ("claim", "to_claim", "credentials", "namespace", "context", "kubeconfig"):
             if vars(arguments).get(option):
-                raise InvalidSpec(f"--{option.replace('_', '-')} needs a cluster, and cannot be used with a bank file")
+                flag = {"claim": "--pvc", "to_claim": "--to-pvc"}.get(option, f"--{option}")
+                raise InvalidSpec(f"{flag} needs a cluster, and cannot be used with a bank file")
         self._arguments, self._stack = arguments, ExitStack()
         self._opened: tuple[Site, RunFolder] | None = None
         self._earlier: list[FileRecords] | None = None
@@ -358,8 +359,9 @@ def _say_what_is_left(runs: Sequence[FileRecords], arguments: argparse.Namespace
         given = dict(vars(arguments))
         if given["bank"] and os.path.isdir(given["bank"]):  # the commands may be run in another directory
             given["bank"] = Path(given["bank"]).absolute()
-        options = [f"--{name}={value}" for name in ("bank", "clouds", "cloud") if (value := given[name])]
-        options += [f"--at={shown(at)}"] if (at := vars(arguments).get("at")) else []
+        flags = {"--bank": given["bank"], "--clouds-file": given["clouds"], "--os-cloud": given["cloud"]}
+        options = [f"{flag}={value}" for flag, value in flags.items() if value]
+        options += [f"--bucket-time={shown(at)}"] if (at := vars(arguments).get("at")) else []
         words = shlex.join([*(title(run.raw) for run in runs), *options])
         say("Some work is not finished, and may have temporary resources in the cloud.")
         say(f"To continue: cinderbank wait {words}")

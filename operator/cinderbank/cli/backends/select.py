@@ -40,9 +40,16 @@ BANK = Option(
     " ./backups, or s3://BUCKET/PREFIX, the command works without Kubernetes (docs/bank-cli.md)",
 )
 CLOUD = (
-    Option("--clouds", type=Path, metavar="FILE", help="with a bank file: clouds.yaml, if it is not in a usual place"),
     Option(
-        "--cloud",
+        "--clouds-file",
+        was="--clouds",
+        type=Path,
+        metavar="FILE",
+        help="with a bank file: clouds.yaml, if it is not in a usual place",
+    ),
+    Option(
+        "--os-cloud",
+        was="--cloud",
         metavar="NAME",
         help="with a bank file: the cloud; by default OS_CLOUD, a sourced openrc, or the only one",
     ),

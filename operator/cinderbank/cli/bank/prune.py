@@ -56,9 +56,15 @@ from cinderbank.policy.volume_selection import ChildState
         metavar="OWNER",
         help="consider only the imports of this owner; without it, those of this host are considered with the project's",
     ),
-    Option("--clouds", type=Path, metavar="FILE", help="clouds.yaml, if it is not in a usual place"),
-    Option("--cloud", metavar="NAME", help="the cloud whose project's backups are pruned; by default as for `backup`"),
-    Option("--c", dest="context", help=argparse.SUPPRESS),  # the abbreviation of --context up to version 0.3.0
+    Option(
+        "--clouds-file", was="--clouds", type=Path, metavar="FILE", help="clouds.yaml, if it is not in a usual place"
+    ),
+    Option(
+        "--os-cloud",
+        was="--cloud",
+        metavar="NAME",
+        help="the cloud whose project's backups are pruned; by default as for `backup`",
+    ),
     AGREEMENT,
     *BANK_AND_OUTPUT,
 )

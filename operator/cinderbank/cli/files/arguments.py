@@ -18,7 +18,7 @@ SOURCE = (
     Option(
         "words", nargs="*", metavar="VOLUME PATH", help=f"first the {WHICH}; then paths from the top of its file system"
     ),
-    Option("--claim", metavar="[NAMESPACE/]NAME", help="the PersistentVolumeClaim, instead of VOLUME"),
+    Option("--pvc", was="--claim", metavar="[NAMESPACE/]NAME", help="the PersistentVolumeClaim, instead of VOLUME"),
     Option("--file-system", metavar="NAME", help="which one, such as sda2, vg/root or a label; by default the largest"),
     *CHOICE,
 )

@@ -14,7 +14,7 @@ from cinderbank.cli.cluster import cluster_of, print_labeled
 from cinderbank.cli.command import AGREEMENT, SITE_NAME, Option, names, number, options, pairs
 from cinderbank.cli.exit_codes import FAILED, OK
 from cinderbank.cli.restore.confirm import review
-from cinderbank.cli.restore.pvc_options import NEED_CLUSTER, OF_CLAIMS, check_claim_options, given
+from cinderbank.cli.restore.pvc_options import NEED_CLUSTER, OF_CLAIMS, check_claim_options, given, label_of
 from cinderbank.cli.restore.reserve import reserve
 from cinderbank.cli.restore.swap import replace, undo
 from cinderbank.cli.time_options import AS_OF_HELP, AT, read_as_of
@@ -41,7 +41,7 @@ class _AsOf(argparse.Action):
         namespace.as_of_text = values
 
 
-_JOBS = {"--replace": replace, "--undo": undo, "--claims": reserve, "--reserve": reserve}
+_JOBS = {"--replace": replace, "--undo": undo, "--all-pvcs": reserve, "--reserve": reserve}
 _INSTEAD = "with --server: use this instead of what the server had"
 OF_SERVER = (
     Option(
@@ -54,6 +54,17 @@ OF_SERVER = (
     Option("--network", action="append", metavar="NAME", help=f"{_INSTEAD}; '' for none; can be repeated"),
     Option("--security-group", action="append", metavar="NAME", help=f"{_INSTEAD}; can be repeated"),
 )
+BACKUP_OPTIONS = (
+    Option("--as-of", action=_AsOf, metavar="TIME", help=AS_OF_HELP),
+    Option("--site", type=SITE_NAME, help="use only backups that this site wrote"),
+    pairs("--tag", "NAME=VALUE", "use only backups with this tag"),
+)
+VOLUME_OPTIONS = (
+    Option("--name", help="name of the new volume (default: the original name)"),
+    Option("--volume-type", was="--type", help="volume type of the new volumes"),
+    Option("--availability-zone", was="--zone", help="availability zone of the new volumes"),
+    Option("--size-gib", type=number(1, 1 << 24), metavar="GIB", help="size of the new volumes"),
+)
 
 
 @options(
@@ -61,19 +72,16 @@ OF_SERVER = (
         "volumes",
         nargs="*",
         metavar="VOLUME",
-        help="name or id that the volume had; or one backup: its id, backup/NAME or point/NAME",
+        help="name or ID of the backed-up volume, or a specific backup as its ID, backup/NAME or point/NAME",
     ),
-    names("--claim", "restore this PersistentVolumeClaim, as a claim of the same name", "[NAMESPACE/]NAME"),
-    names("--server", "restore all volumes of the server with this name or id, and wait (docs/servers.md)"),
-    Option("--all", action="store_true", help="restore every volume of one site in the catalogue of the bank"),
-    Option("--as-of", action=_AsOf, metavar="TIME", help=AS_OF_HELP),
-    Option("--site", type=SITE_NAME, help="only backups that this site wrote"),
-    pairs("--tag", "NAME=VALUE", "only backups with this tag"),
-    Option("--name", help="name of the new volume; by default the old name"),
-    Option("--to-claim", metavar="NAME", help="bind the new volume to this PersistentVolumeClaim"),
-    Option("--type", help="volume type of the new volumes"),
-    Option("--zone", help="availability zone of the new volumes"),
-    Option("--size-gib", type=number(1, 1 << 24), metavar="GIB", help="size of the new volumes"),
+    names("--pvc", "restore this PersistentVolumeClaim (PVC) under the same name", "[NAMESPACE/]NAME", was="--claim"),
+    names("--server", "restore all volumes of the server with this name or ID, and wait (docs/servers.md)"),
+    Option(
+        "--all-volumes", was="--all", action="store_true", help="restore every volume of one site in the bank's catalog"
+    ),
+    *BACKUP_OPTIONS,
+    Option("--to-pvc", was="--to-claim", metavar="NAME", help="bind the new volume to this PVC"),
+    *VOLUME_OPTIONS,
     AT,
     *OF_CLAIMS,
     *OF_SERVER,
@@ -95,7 +103,7 @@ def restore(arguments: argparse.Namespace) -> int:
     check_claim_options(arguments)
     refuse_at_in_cluster(arguments)
     if is_local(arguments) and (found := given(arguments, *NEED_CLUSTER)):
-        raise InvalidSpec(f"{found[0]} needs a cluster, and cannot be used with a bank file")
+        raise InvalidSpec(f"{label_of(found[0])} needs a cluster, and cannot be used with a bank file")
     for option, job in _JOBS.items():
         if given(arguments, option):
             return job(InCluster(cluster_of(arguments), arguments), arguments)
@@ -119,8 +127,8 @@ def restore(arguments: argparse.Namespace) -> int:
 def _check_server_options(arguments: argparse.Namespace) -> None:
     """Raises InvalidSpec for options of `restore` that do not go together."""
     if arguments.server:
-        if arguments.volumes or given(arguments, "--claim", "--all", "--to-claim"):
-            raise InvalidSpec("--server cannot be combined with volumes, --claim, --to-claim or --all")
+        if arguments.volumes or given(arguments, "--pvc", "--all-volumes", "--to-pvc"):
+            raise InvalidSpec("--server cannot be combined with volumes, --pvc, --to-pvc, --all-volumes or --all-pvcs")
         if any(field.endswith("drill") for field, _ in arguments.set):
             raise InvalidSpec("--server cannot be combined with a drill; name the volumes instead")
     elif useless := given(arguments, *(each.names[0] for each in OF_SERVER)):

@@ -25,29 +25,40 @@ def _flag(*names: str, text: str) -> Option:
     return Option(*names, action="store_true", help=text)
 
 
-OF_CLAIMS = (
-    [
-        _flag(
-            "--replace", text="swap the volumes of live claims, which restarts their Pods, and wait (docs/rollback.md)"
-        ),
-        _flag(
-            "--undo", text="go back to the volumes that --replace has kept; for the same claims, or for restore/NAME"
-        ),
-        _flag("--claims", text="with --all: restore the volume of each PVC in the bank (docs/disaster-recovery.md)"),
-        _flag("--reserve", text="with --claim: reserve the volume for the claim, but do not create the claim"),
-    ],
-    Option("--statefulset", metavar="NAME", help="with --replace or --undo: all claims of this StatefulSet"),
-    Option("-l", "--selector", metavar="LABELS", help="with --replace or --undo: the claims with these labels"),
-    _flag("--mixed-runs", text="with --replace: take the newest backup of each claim, even from different runs"),
-    _flag("-A", "--all-namespaces", text="with --claims: every namespace, each with its own BackupBank"),
-    _mapping("namespace", "the namespace of the backed-up claims"),
+def _imply_all_and_claims(is_given: bool, arguments: argparse.Namespace) -> bool:
+    if is_given:
+        arguments.all = arguments.claims = True
+    return is_given
+
+
+MAPPING_OPTIONS = (
+    _mapping("namespace", "the namespace of the backed-up PVCs"),
     _mapping("class", "a StorageClass"),
     _mapping("type", "a volume type"),
     _mapping("zone", "an availability zone"),
 )
+OF_CLAIMS = (
+    [
+        Option(
+            "--all-pvcs",
+            action="store_true",
+            resolve=_imply_all_and_claims,
+            help="restore the volume of every PVC in the bank, and reserve it for that PVC (docs/disaster-recovery.md)",
+        ),
+        _flag("--claims", text="with --all: same as --all-pvcs"),
+        _flag("--reserve", text="with --pvc: reserve the volume for the PVC, but do not create the PVC"),
+        _flag("--replace", text="same as the rollback command: replace the volumes of existing PVCs"),
+        _flag("--undo", text="same as rollback --undo: bind the PVCs to their retained volumes again"),
+    ],
+    Option("--statefulset", metavar="NAME", help="with --replace or --undo: select all PVCs of this StatefulSet"),
+    Option("-l", "--selector", metavar="LABELS", help="with --replace or --undo: select the PVCs with these labels"),
+    _flag("--mixed-runs", text="with --replace: use the newest backup of each PVC, even from different runs"),
+    _flag("-A", "--all-namespaces", text="with --all-pvcs: restore every namespace, each from its own BackupBank"),
+    *MAPPING_OPTIONS,
+)
 
 _MAPPINGS = ("--map-namespace", "--map-class", "--map-type", "--map-zone")
-_ACTIONS = ("--replace", "--undo", "--claims", "--reserve")
+_ACTIONS = ("--replace", "--undo", "--all-pvcs", "--reserve")
 NEED_CLUSTER = (*_ACTIONS, "--map-namespace", "--map-class")
 
 _NEEDS = {
@@ -55,55 +66,70 @@ _NEEDS = {
     "--selector": ("--replace", "--undo"),
     "--mixed-runs": ("--replace",),
     "--claims": ("--all",),
-    "--reserve": ("--claim",),
-    "--all-namespaces": ("--claims",),
-    "--map-namespace": ("--claim", "--claims", "--replace"),
+    "--reserve": ("--pvc",),
+    "--all-namespaces": ("--all-pvcs",),
+    "--map-namespace": ("--pvc", "--all-pvcs", "--replace"),
 }
 """An option needs one of these."""
-_OF_BACKUP = ("--as-of", "--site", "--tag", "--name", "--to-claim", "--type", "--zone", "--size-gib", *_MAPPINGS)
+_OF_BACKUP = ("--as-of", "--site", "--tag", "--mixed-runs")
+_OF_VOLUME = ("--name", "--to-pvc", "--volume-type", "--availability-zone", "--size-gib", *_MAPPINGS)
 _EXCLUDES = {
-    "--replace": ("--all", "--server"),
-    "--undo": ("--all", "--server", *_OF_BACKUP),
-    "--claims": ("--claim", "--server", "--name", "--to-claim", "--size-gib"),
-    "--reserve": ("--all", "--server"),
+    "--replace": ("--all-volumes", "--server"),
+    "--undo": ("--all-volumes", "--server", *_OF_BACKUP, *_OF_VOLUME),
+    "--all-pvcs": ("--pvc", "--server", "--name", "--to-pvc", "--size-gib"),
+    "--reserve": ("--all-volumes", "--server"),
     "--all-namespaces": ("--namespace",),
-    "--statefulset": ("--claim", "--selector", "--to-claim"),
-    "--selector": ("--claim", "--to-claim"),
+    "--statefulset": ("--pvc", "--selector", "--to-pvc"),
+    "--selector": ("--pvc", "--to-pvc"),
 }
+_ATTRIBUTES = {
+    "--pvc": "claim",
+    "--to-pvc": "to_claim",
+    "--all-volumes": "all",
+    "--all-pvcs": "claims",
+    "--volume-type": "type",
+    "--availability-zone": "zone",
+}
+"""The options that have another name in the parsed arguments."""
 
 
 def given(arguments: argparse.Namespace, *options: str) -> list[str]:
     """Returns those of these options that the command line has."""
-    return [each for each in options if vars(arguments)[each[2:].replace("-", "_")]]
+    return [each for each in options if vars(arguments)[_ATTRIBUTES.get(each, each[2:].replace("-", "_"))]]
+
+
+def label_of(option: str) -> str:
+    """Names an option in an error that `cinderbank rollback`, which has no --replace, can also report."""
+    return "a rollback" if option == "--replace" else option
 
 
 def check_claim_options(arguments: argparse.Namespace) -> None:
     """Raises InvalidSpec for options that do not go together."""
+    for option in given(arguments, *_EXCLUDES):  # first, so that an undo is never told to add --replace
+        if others := given(arguments, *_EXCLUDES[option]):
+            raise InvalidSpec(f"{option} cannot be combined with {others[0]}")
     for option in given(arguments, *_NEEDS):
         if not given(arguments, *_NEEDS[option]):
             raise InvalidSpec(f"{option} needs {' or '.join(_NEEDS[option])}")
-    for option in given(arguments, *_EXCLUDES):
-        if others := given(arguments, *_EXCLUDES[option]):
-            raise InvalidSpec(f"{option} cannot be combined with {others[0]}")
     for option in _MAPPINGS:
         pairs = vars(arguments)[option[2:].replace("-", "_")]
         if twice := [old for old, new in pairs if dict(pairs)[old] != new]:
             raise InvalidSpec(f"{option} gives {twice[0]!r} two new names; give one")
     for action in given(arguments, *_ACTIONS):
-        _check_subject(arguments, action)
+        _check_subject(arguments, label_of(action))
 
 
 def _check_subject(arguments: argparse.Namespace, action: str) -> None:
-    has_claims, words = bool(given(arguments, "--claim", "--statefulset", "--selector")), arguments.volumes
-    ways = "--claim NAME, --statefulset NAME or --selector LABELS"
+    has_claims, words = bool(given(arguments, "--pvc", "--statefulset", "--selector")), arguments.volumes
+    ways = "--pvc NAME, --statefulset NAME or --selector LABELS"
     if arguments.undo:
         is_restore = len(words) == 1 and kind_and_name(words[0])[0] in (None, VOLUME_RESTORE)
         if has_claims == bool(words) or (words and not is_restore):
             raise InvalidSpec(f"--undo needs either one restore/NAME, or {ways}")
     elif words:
-        raise InvalidSpec(f"{action} is for claims, not for {words[0]!r}; choose the backups with --as-of or --tag")
+        raise InvalidSpec(f"{action} is for PVCs, not for {words[0]!r}; select the backups with --as-of or --tag")
     elif arguments.replace and not has_claims:
-        raise InvalidSpec(f"--replace needs {ways}")
+        raise InvalidSpec(f"{action} needs {ways}")
     if fields := [
         name for name, _ in arguments.set if name.removeprefix("spec.").startswith(("source", "drill", "dry"))
     ]:

@@ -1,4 +1,4 @@
-"""`cinderbank restore --replace` and `--undo`: confirms a swap of volumes, follows it, and shows the result."""
+"""A rollback or its undo: confirms a swap of volumes, follows it, and shows the result."""
 
 from __future__ import annotations
 
@@ -113,13 +113,13 @@ def _say_what_is_kept(arguments: argparse.Namespace, completed: Sequence[ClaimRe
         print("\nThe volumes that the claims had are kept until you delete them (docs/rollback.md):")
         rows = ({"claim": it.claim, "kept": it.swap.old_volume, "volumeID": it.swap.old_volume_id} for it in kept)
         print_table("claim kept volumeID", rows)
-        print_labeled([("To go back:", command(arguments, "restore", "--undo", kept[0].title))], width=12)
+        print_labeled([("To go back:", command(arguments, "rollback", "--undo", kept[0].title))], width=12)
 
 
 def _say_that_it_is_undone(arguments: argparse.Namespace, undos: Sequence[ClaimRestore]) -> None:
     text = f"This is undone already, so nothing is changed: {format_names([each.claim for each in undos])}."
     if undos[0].undoes:
-        text += f" {command(arguments, 'restore', '--undo', undos[0].title)} takes the undo back."
+        text += f" {command(arguments, 'rollback', '--undo', undos[0].title)} takes the undo back."
     if arguments.dry_run:
         show_sheet(PlanTable("", [], [text]), arguments)
         return
