@@ -31,7 +31,7 @@ WITHOUT_CLUSTER = (
     " --bank s3://BUCKET/PREFIX (docs/bank-cli.md)"
 )
 NOT_INSTALLED = (
-    f"cinderbank is not installed in this cluster; docs/tutorial.md says how to install it. {WITHOUT_CLUSTER}"
+    f"cinderbank is not installed in this cluster; docs/tutorial.md explains how to install it. {WITHOUT_CLUSTER}"
 )
 POLL_SECONDS = 1.0
 MOST_GETS = 50
@@ -57,7 +57,7 @@ KINDS = {
 def kind_named(word: str) -> str:
     """Raises InvalidSpec."""
     if word.lower() not in KINDS:
-        raise InvalidSpec(f"{word!r} is not a kind; there are: {', '.join(WORDS.values())}")
+        raise InvalidSpec(f"{word!r} is not a kind; the kinds are: {', '.join(WORDS.values())}")
     return KINDS[word.lower()]
 
 

@@ -57,10 +57,10 @@ def deletion_of(cluster: Cluster, raw: Raw, *, keeps_data: bool = False) -> Dele
         case VolumeRestore() as restore:
             return _of_restore(restore, keeps_data=keeps_data)
         case VolumeBackupPolicy():
-            return Deletion(raw, "Its schedule and its retention end. Its backups stay.")
+            return Deletion(raw, "Its scheduled backups and retention stop. Its backups stay.")
         case BackupBank():
             return Deletion(raw, "Backups and restores with this bank stop. The bucket and the Secrets stay.")
-    return Deletion(raw, "The check ends, and its result goes. What it has found stays known to the bank.")
+    return Deletion(raw, "The check stops, and its result is deleted. Damage that it found stays recorded in the bank.")
 
 
 def _of_backup(cluster: Cluster, backup: VolumeBackup, *, keeps_data: bool) -> Deletion:
@@ -73,7 +73,7 @@ def _of_backup(cluster: Cluster, backup: VolumeBackup, *, keeps_data: bool) -> D
             f""" {backup.metadata.name} --type merge -p '{{"spec":{{"hold":false}}}}'"""
         )
     if not status.outcome:
-        return Deletion(raw, "It is canceled, and what it has stored is deleted.", erases=not keeps_data)
+        return Deletion(raw, "It is canceled, and the data that it has stored is deleted.", erases=not keeps_data)
     if keeps_data:
         return Deletion(raw, f"Backup {status.backup_id} stays in the bank.")
     bank = _spec_of(cluster, backup.spec.bank_ref.name)
@@ -81,7 +81,7 @@ def _of_backup(cluster: Cluster, backup: VolumeBackup, *, keeps_data: bool) -> D
     source, backup_id, now = or_empty(status.source, SourceVolume), status.backup_id or "", datetime.now(UTC)
     effect = _erased(backup_id, source.name or source.id, status.locked_until, now)
     names = [each.bank_ref.name for each in backup.spec.copies or ()]
-    effect += "".join(f" So is its copy in bank/{name}." for name in names)
+    effect += "".join(f" Its copy in bank/{name} is also deleted." for name in names)
     effect += after_deletion("The backup", status.locked_until, now)
     for copy in (each for each in status.copies or () if each.bank in names):
         effect += after_deletion(f"The copy in bank/{copy.bank}", copy.locked_until, now)
@@ -95,18 +95,20 @@ def _of_point(cluster: Cluster, point: RecoveryPoint, *, keeps_data: bool) -> De
         if made == (spec.bank_ref.name, spec.site, spec.backup_id):
             return _of_backup(cluster, backup, keeps_data=keeps_data)
     if keeps_data:
-        raise InvalidSpec(f"{title(raw)} only shows a backup of the bank, and comes back while that exists")
+        raise InvalidSpec(
+            f"{title(raw)} only represents a backup in the bank, and is recreated while that backup exists"
+        )
     bank = BackupBank(cluster.bank(spec.bank_ref.name))
     _refuse_past(bank.metadata.name, bank.spec)
     if bank.spec.site != spec.site or is_read_only(bank.spec):
-        why = "is read-only" if bank.spec.site == spec.site else f"is of site {bank.spec.site}"
+        why = "is read-only" if bank.spec.site == spec.site else f"belongs to site {bank.spec.site}"
         raise InvalidSpec(
             f"only site {spec.site} can delete backup {spec.backup_id}, and bank/{bank.metadata.name} {why}. Delete it"
             f" there, or with `cinderbank bank delete {spec.backup_id} --bank FILE` and `site: {spec.site}` in that file",
             reason="BankReadOnly",
         )
     maker = namespace_of(point)
-    foreign = f" It was made in namespace {maker}, and stays while that exists." * (
+    foreign = f" It was made in namespace {maker}, and stays while that namespace exists." * (
         maker not in ("", cluster.namespace)
     )
     until, now = point.status.locked_until, datetime.now(UTC)
@@ -116,7 +118,7 @@ def _of_point(cluster: Cluster, point: RecoveryPoint, *, keeps_data: bool) -> De
 
 
 def _erased(backup_id: str, volume: str, locked_until: datetime | None, now: datetime) -> str:
-    for_ever = "" if is_locked(locked_until, now) else " for ever"
+    for_ever = "" if is_locked(locked_until, now) else " permanently"
     return f"Backup {backup_id} of volume {volume!r} is deleted from the bank{for_ever}."
 
 
@@ -131,8 +133,8 @@ def _spec_of(cluster: Cluster, bank: str) -> BackupBankSpec:
 def _refuse_past(name: str, bank: BackupBankSpec, way_out: str = "") -> None:
     if bank.at is not None:
         raise InvalidSpec(
-            f"bank/{name} is read-only: it shows the bank as it was at {shown_time(bank.at)}. Delete the backup through a"
-            f" BackupBank without spec.at{way_out}",
+            f"bank/{name} is read-only: it is a point-in-time view of the bucket at {shown_time(bank.at)}. Delete the"
+            f" backup through a BackupBank without spec.at{way_out}",
             reason="BankReadOnly",
         )
 
@@ -148,23 +150,25 @@ def _of_copy(cluster: Cluster, bank: BackupBankSpec, backup_id: str, now: dateti
         return ""
     name, until = bank.copy_to.name, None
     if is_read_only(_spec_of(cluster, name)):
-        return f" A copy in bank/{name} stays, as that bank is read-only."
+        return f" A copy in bank/{name} stays, because that bank is read-only."
     with suppress(Forbidden):
         points = map(RecoveryPoint, cluster.all(RECOVERY_POINT, f"{BANK_LABEL}={name},{BACKUP_ID_LABEL}={backup_id}"))
         until = next((each.status.locked_until for each in points if each.spec.site == bank.site), None)
-    return f" Its copy in bank/{name} follows after 7 days." + after_deletion("That copy", until, now)
+    return f" Its copy in bank/{name} is deleted after 7 days." + after_deletion("That copy", until, now)
 
 
 def _of_restore(restore: VolumeRestore, *, keeps_data: bool) -> Deletion:
     raw, status = dict(restore.raw), restore.status
     swap = ClaimRestore(raw)
     if not status.outcome:
-        return Deletion(raw, "Its swap is completed first." if swap.is_committed else "It is canceled and cleaned up.")
+        return Deletion(
+            raw, "Its rollback is completed first." if swap.is_committed else "It is canceled and cleaned up."
+        )
     if has_failed(raw) or restore.spec.drill or restore.spec.dry_run:
         return Deletion(raw, "No volume changes.")
     if restore.spec.on_delete is OnDelete.DELETE and not keeps_data and not restore.spec.source.undo_ref:
-        return Deletion(raw, f"Volume {status.created_volume_id} is deleted, as spec.onDelete asks.", erases=True)
-    undo = " `restore --undo` cannot go back any more." * swap.is_swap
+        return Deletion(raw, f"Volume {status.created_volume_id} is deleted, as spec.onDelete specifies.", erases=True)
+    undo = " `rollback --undo` will no longer be possible." * swap.is_swap
     return Deletion(raw, f"The restored volume stays.{undo}")
 
 
@@ -267,6 +271,6 @@ def _awaited(cluster: Cluster, raw: Raw, is_there: Callable[[VolumeBackup], bool
             raise InvalidSpec(problem.message, reason=problem.reason)
         if time.monotonic() > deadline:
             why = "".join(f" ({each.reason}: {each.message})" for each in problems(raw)[:1])
-            raise Unavailable(f"the operator has not got to {title(raw)}{why}; the backup was not deleted")
+            raise Unavailable(f"the operator has not processed {title(raw)}{why}; the backup was not deleted")
         cluster.pause()
     return raw

@@ -35,6 +35,6 @@ def after_deletion(whose: str, until: datetime | None, now: datetime) -> str:
     if until is None or not is_locked(until, now):
         return ""
     return (
-        f" {whose} is locked: its data stays in the bucket, and is paid for, until {shown_time(until)}. Until then `--at`"
-        " with a time before the deletion can still read it."
+        f" {whose} is locked: its data stays in the bucket, and is billed, until {shown_time(until)}. Until then"
+        " `--bucket-time` with a time before the deletion can still read it."
     )

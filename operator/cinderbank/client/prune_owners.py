@@ -62,8 +62,8 @@ def refusals(backups: Sequence[BackupRow], pruner: Pruner) -> dict[str, str]:
     projects = projects_of(backups)
     if not pruner.project and (len(projects) > 1 or _has_older_writer(backups, pruner.now)):
         raise InvalidSpec(
-            f"this site has backups of several projects, such as {', '.join(sorted(projects)[:5])}, and each prunes only its"
-            " own. Source the openrc of yours, or give --cloud; nothing was deleted"
+            f"this site has backups of several projects, such as {', '.join(sorted(projects)[:5])}, and each prunes"
+            " only its own. Source the openrc of your project, or use --os-cloud; nothing was deleted"
         )
     own = pruner.project or next(iter(projects), "")
     active = projects_of(each for each in backups if _is_recent(each, pruner.now)) - {own}
@@ -72,7 +72,7 @@ def refusals(backups: Sequence[BackupRow], pruner: Pruner) -> dict[str, str]:
     def refusal(backup: BackupRow) -> str:
         maker = maker_of(backup.point.tags)
         if (importer := backup.point.tags.get(IMPORTER_TAG)) is not None:
-            other = f"were imported by another owner; to prune them, give --imported-by {importer[:64]}"
+            other = f"were imported by another owner; to prune them, use --imported-by {importer[:64]}"
             return "" if importer == pruner.importer else other
         if is_of_an_operator(backup):
             return _of_operator(maker.namespace, pruner)
@@ -96,11 +96,11 @@ def _has_older_writer(backups: Sequence[BackupRow], now: datetime) -> bool:
 
 
 def _of_operator(namespace: str, pruner: Pruner) -> str:
-    left = "of an operator are left to its retention"
+    left = "belong to an operator and are left to its retention"
     if not pruner.adopts:
-        return f"{left}; once that is gone, --adopt includes them, even those that it held"
+        return f"{left}; once that operator is gone, --adopt includes them, even those that it held"
     if namespace in pruner.other_namespaces:
-        return f"{left}, because their namespace {namespace} still exists, or you may not check that"
+        return f"{left}, because their namespace {namespace} still exists, or you lack permission to check that"
     active = pruner.other_cluster if namespace else pruner.other_operator
     return active and f"{left}, because {active}"
 

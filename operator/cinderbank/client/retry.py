@@ -31,7 +31,7 @@ def repeats_of(cluster: Cluster, runs: Iterable[Raw], fields: Sequence[tuple[str
     for raw in runs:
         run = AnyKind(raw)
         if not has_failed(raw):
-            raise InvalidSpec(f"{title(raw)} is {run.status.phase}; only a Failed or Canceled object can be repeated")
+            raise InvalidSpec(f"{title(raw)} is {run.status.phase}; only a Failed or Canceled object can be retried")
         if raw["kind"] == VOLUME_RESTORE and ClaimRestore(raw).is_swap:
             swapping.add(run.metadata.name)
             continue
@@ -40,7 +40,8 @@ def repeats_of(cluster: Cluster, runs: Iterable[Raw], fields: Sequence[tuple[str
             cluster.require_writable([spec])
         if raw["spec"].keys() & {"set", "server"}:
             found.notes.append(
-                f"{title(raw)} is repeated as a single volume. To have its server or set, back up all volumes again."
+                f"{title(raw)} is retried as a single volume. For a complete backup of its server or set, back up all"
+                " volumes again."
             )
         is_same_volume = raw["kind"] == VOLUME_BACKUP and spec.get("source") == raw["spec"].get("source")
         volume_name = VolumeBackup(raw).volume_name if is_same_volume else ""
@@ -48,7 +49,7 @@ def repeats_of(cluster: Cluster, runs: Iterable[Raw], fields: Sequence[tuple[str
     if swapping:
         again = repeated(History(cluster.all(VOLUME_RESTORE)), swapping, fields)
         found.claims = [ClaimRestore(each).claim for each in again]
-        found.notes.append(f"This swaps the volumes of {format_names(found.claims)}, and restarts their Pods.")
+        found.notes.append(f"This replaces the volumes of {format_names(found.claims)}, and restarts their Pods.")
         found.bodies += again
     return found
 

@@ -86,7 +86,7 @@ def claims_named(arguments: RestoreRequest, namespace: str) -> dict[str, tuple[s
     """Returns, by the name that each --claim gets here, its old namespace and name. Raises InvalidSpec."""
     found = _claims_given(arguments, namespace).values()
     if arguments.to_claim and len(found) > 1:
-        raise InvalidSpec(f"--to-claim is for one claim, and this restores {len(found)}")
+        raise InvalidSpec(f"--to-pvc is for one PVC, but this command restores {len(found)}")
     return {arguments.to_claim or source[1]: source for source in found}
 
 
@@ -96,8 +96,8 @@ def _claims_given(arguments: RestoreRequest, namespace: str) -> dict[str, tuple[
         old, _, name = given.rpartition("/")
         if taken.setdefault(name, given) != given:
             raise InvalidSpec(
-                f"--claim: {taken[name]} and {given} would both become the claim {name!r} of this namespace; restore"
-                " each with a command of its own, and with --namespace or --to-claim"
+                f"--pvc: {taken[name]} and {given} would both become the PVC {name!r} of this namespace; restore each"
+                " with a command of its own, and with --namespace or --to-pvc"
             )
         if (new := _mapped(arguments, "namespace").get(old, namespace)) != namespace:
             raise InvalidSpec(f"--map-namespace {old}={new}: this restores into {namespace}; add --namespace {new}")
@@ -153,7 +153,7 @@ def _source(arguments: RestoreRequest, bank: str, given: str) -> Raw:
     if not reference and not is_backup_id(given):
         return selected(arguments, bank, _volume(given))
     if arguments.as_of or arguments.tag:
-        raise InvalidSpec(f"{given} is one backup; with --as-of or --tag, name the volume instead")
+        raise InvalidSpec(f"{given} identifies a single backup; with --as-of or --tag, name the volume instead")
     if reference:
         return {reference: {"name": name}}
     return {"bank": {"bankRef": {"name": bank}, "backupID": given, "site": arguments.site}}

@@ -158,7 +158,7 @@ def _zone(parts: dict[str, str], day: date, clock: time | None, local: tzinfo | 
         if here.tzname() == name.upper():
             return time.fromisoformat(f"00:00{here:%z}").tzinfo
     raise InvalidSpec(
-        f"{name!r} is not the zone of this machine on that day; write an offset such as +01:00, or a name such as"
+        f"{name!r} is not the time zone of this machine on that day; write an offset such as +01:00, or a name such as"
         " Europe/Paris"
     )
 

@@ -46,7 +46,7 @@ class RunningWork:
             try:
                 self._api.merge_patch(self._path, {"data": data})
             except (SourceGone, Forbidden) as error:
-                log.debug("an uninstallation will not warn of running work: %s", error.message)
+                log.debug("uninstalling will not warn about running backups and restores: %s", error.message)
                 return REFUSED_SECONDS
             self._written = data
         return COUNT_SECONDS

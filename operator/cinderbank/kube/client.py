@@ -429,8 +429,8 @@ class KubeSecrets:
             found = self._api.get(secret_path(namespace, name))
         except Forbidden as error:
             raise Forbidden(
-                f"the operator may not read Secret {namespace}/{name}; apply the RBAC of deploy/"
-                " (for an operator that serves single namespaces: in this namespace)",
+                f"the operator lacks permission to read Secret {namespace}/{name}; apply the RBAC of deploy/ (for an"
+                " operator that serves single namespaces: in this namespace)",
                 reason="SecretNotReadable",
                 status_code=error.status_code,
             ) from error
@@ -480,7 +480,7 @@ def is_torn_down(api: KubeApi, kind: str, namespace: str, deleting_for: timedelt
         left_seconds = SETTLED_SECONDS - deleting_for.total_seconds()
         if left_seconds > 0:
             raise Conflict(
-                f"whether the CRD of {kind} is being deleted is known in {left_seconds:.0f} s",
+                f"waiting {left_seconds:.0f} s to confirm whether the CRD of {kind} is being deleted",
                 retry_after_seconds=min(left_seconds, SETTLED_SECONDS),
             ) from None
         return not _can_be_created(api, kind)

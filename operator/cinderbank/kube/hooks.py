@@ -25,7 +25,10 @@ from cinderbank.kube.paths import namespace_path
 ANNOTATION = "cinderbank.io/hook-containers"
 FOLDER = "/dev/shm"  # noqa: S108
 """It is writable also with a read-only root file system, cannot be frozen, and outlives a restart of the container."""
-NO_RIGHT = "the operator may not run hooks in this namespace. To allow it: kubectl apply -n {} -f deploy/hooks.yaml"
+NO_RIGHT = (
+    "the operator lacks permission to run hooks in this namespace. To allow it: kubectl apply -n {} -f"
+    " deploy/hooks.yaml"
+)
 
 _LOG = "; its errors are in {log} in the container"
 _FROZEN = ". The application may still be frozen: check it now"
@@ -37,10 +40,11 @@ PROBLEMS = {
     "after-exit": Problem("ThawFailed", "`after` exited with {code}" + _LOG + _FROZEN),
     "after-timeout": Problem("ThawFailed", "`after` took longer than its timeout ({timeout})" + _LOG + _FROZEN),
     "expired": Problem(
-        "FreezeExpired", "it thawed by itself after maxFreeze ({max_freeze}), before the operator asked"
+        "FreezeExpired",
+        "the hook thawed automatically after maxFreeze ({max_freeze}), before the operator requested it",
     ),
     "lost": Problem("HookInterrupted", "the Pod, the container or the hook's process ended during the freeze"),
-    "stopped": Problem("HookInterrupted", "`before` was stopped, because the freeze was given up"),
+    "stopped": Problem("HookInterrupted", "`before` was stopped, because the freeze was aborted"),
     "no-tools": Problem("HookFailed", "the container lacks /proc, grep, mkdir, mkfifo, rm or sleep; use a sidecar"),
     "no-folder": Problem("HookFailed", f"{FOLDER} is full or not writable in the container"),
 }
@@ -155,7 +159,7 @@ def _obstacle(pod: Raw, container: str) -> Problem | None:
         return Problem("HookInterrupted", "the Pod is being deleted")
     states: Raw = next((each.get("state") or {} for each in _statuses(pod) if each["name"] == container), {})
     for state in states.keys() - {"running"}:
-        return Problem("HookUnreachable", f"the container does not run ({states[state].get('reason') or state})")
+        return Problem("HookUnreachable", f"the container is not running ({states[state].get('reason') or state})")
     return None
 
 

@@ -207,17 +207,18 @@ class KubeJobs:
             seen.offered = Job.model_validate_json(file or content).access
         except (KeyError, ValueError):
             seen.offered = access
-            log.warning("Job %s gets no new S3 keys: its job file is of another version", name)
+            log.warning("Job %s gets no new S3 credentials: its job file is from another version", name)
         except Permanent as error:
             seen.offered = access
             log.warning(
-                "Job %s does not get the new S3 keys, and starts again when its own expire. The operator needs the right"
-                " to patch Secrets in its namespace, and Jobs of earlier releases cannot be changed (HTTP %s)",
+                "Job %s does not get the new S3 credentials, and starts again when its own expire. The operator needs"
+                " permission to patch Secrets in its namespace, and Jobs of earlier releases cannot be changed (HTTP"
+                " %s)",
                 name,
                 error.status_code,  # the message may quote the request
             )
         except CinderbankError as error:
-            log.debug("cannot renew the S3 keys of Job %s yet: %s", name, error.message)
+            log.debug("cannot renew the S3 credentials of Job %s yet: %s", name, error.message)
 
     def _secret_path(self, job: Raw) -> str:
         [volume] = [each for each in job["spec"]["template"]["spec"]["volumes"] if each["name"] == JOB_VOLUME]
@@ -254,7 +255,7 @@ class KubeJobs:
             events.end(code, describe_end(self._kind, code, [*others][-KEPT_LINES:]))
             has_died = isinstance(events.facts, JobFailed) and events.facts.reason == self._kind.reason("{}Died")
             if has_died and (evicted is not None or code == ENDED):
-                why = (evicted or {}).get("message") or "it got SIGTERM"
+                why = (evicted or {}).get("message") or "it received SIGTERM"
                 seen.ended = _lost(f"Pod {pod['metadata']['name']} was evicted or deleted: {why}")
         return True
 
@@ -319,7 +320,7 @@ class KubeJobs:
         self._end(key)
         with self._lock, _as_unavailable():
             if self._closed.is_set():
-                raise Unavailable("the operator is shutting down; no job is started any more")
+                raise Unavailable("the operator is shutting down; no new jobs are started")
             self._slots.take(key, access, _running(self._unfinished()))
             template = self._api.get(self._path("podtemplates", TEMPLATE))
             if template is None:
@@ -362,7 +363,7 @@ class KubeJobs:
                 elif (datetime.now(UTC) - datetime.fromisoformat(deleted_at)).total_seconds() > FORCE_SECONDS:
                     self._force(found)
                 if time.monotonic() > until:
-                    raise Unavailable(f"the Pod of Job {self._name(key)} is still ending", reason="PodEnding")
+                    raise Unavailable(f"the Pod of Job {self._name(key)} is still terminating", reason="PodEnding")
                 time.sleep(0.1)
                 found = self._api.get(path)
 

@@ -178,13 +178,13 @@ class Lease:
             interval_seconds = LOOK_SECONDS
             try:
                 if not self.hold():
-                    log.error("another operator has the Lease; this one ends at once")
+                    log.error("another operator holds the Lease; this one exits immediately")
                     self._end_after(0.001)
                     return
                 interval_seconds = RENEW_SECONDS
             except CinderbankError as error:
                 log.warning(
-                    "the Lease cannot be renewed; without a renewal the operator ends %.0f s after the last one: %s",
+                    "the Lease cannot be renewed; without a renewal the operator exits %.0f s after the last one: %s",
                     LIFE_SECONDS, error.message,
                 )  # fmt: skip
 

@@ -107,8 +107,8 @@ class Namespaces:
         if not self.is_lost(name):
             self._lost_at[name] = self._clock.now()
             log.warning(
-                "namespace %s is not served: %s. Give the operator its rights there again (helm upgrade), or remove it"
-                " from `namespaces` of the chart",
+                "namespace %s is not served: %s. Restore the operator's RBAC permissions there (helm upgrade), or"
+                " remove it from `namespaces` of the chart",
                 name,
                 error.message,
             )

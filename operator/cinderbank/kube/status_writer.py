@@ -180,7 +180,7 @@ class StatusWriter:
         with self._lock:
             times = self._refused[uid] = self._refused.get(uid, 0) + 1
         self._count("refused")
-        message = f"the status cannot be written, so the work waits: {error.message}"
+        message = f"the status cannot be written, so reconciliation is paused: {error.message}"
         self._events.say(target, STATUS_REFUSED, message, warning=True)
         return Unavailable(message, reason=STATUS_REFUSED, retry_after_seconds=REFUSED_AGAIN.seconds(times))
 

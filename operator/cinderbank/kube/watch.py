@@ -93,7 +93,7 @@ class Informer:
         try:
             asyncio.run(self._main())
         except Exception:
-            log.exception("the watches ended by an error")
+            log.exception("the watches stopped with an error")
 
     async def _main(self) -> None:
         heartbeat = asyncio.create_task(self._heartbeat())
@@ -149,7 +149,7 @@ class Informer:
             try:
                 await (self._run_kopf(served, outdated) if served else observer)
             except Exception as error:  # noqa: BLE001 - kopf's errors are private, and do not name the namespace
-                log.warning("the watches start again after an error: %s", error)
+                log.warning("restarting the watches after an error: %s", error)
                 for namespace in served:
                     self._on_refused(namespace)
                 await asyncio.sleep(REFUSED_WATCH_SECONDS)

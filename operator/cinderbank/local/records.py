@@ -51,9 +51,7 @@ def request_of(raw: Mapping[str, Any]) -> Request:
         restore = VolumeRestoreSpec.read(raw["spec"], "spec")
         if (bank := restore.source.bank) is not None and restore.target.persistent_volume_claim is None:
             return replace(restore.to_request(BackupId(bank.backup_id or ""), bank.bank_ref.name), site=bank.site)
-    raise InvalidSpec(
-        "claims, hooks, sets, copies and names of objects need a cluster; name only volumes or ids of backups"
-    )
+    raise InvalidSpec("PVCs, hooks, sets, copies and object names need a cluster; name only volumes or backup ids")
 
 
 class FileRecords:
@@ -198,7 +196,7 @@ class RunFolder:
                 if run is None:
                     runs.append(run := self._new(asked, body))
                 if run.is_busy:
-                    raise Conflict(f"another command on this machine works on {run.name}", reason="AlreadyRunning")
+                    raise Conflict(f"another command on this machine is working on {run.name}", reason="AlreadyRunning")
                 chosen.append(run)
             self._record(chosen)
             return chosen

@@ -107,7 +107,7 @@ def drilled(drills: Sequence[Child], selected: Collection[VolumeId], waiting: in
     ended = [each for each in drills if each.state in (ChildState.GOOD, ChildState.FAILED)]
     last = [each for each in last_by_volume(ended).values() if each.volume_id in selected]
     if different:
-        message = f"{_named(different)} got different bytes back than were backed up"
+        message = f"{_named(different)} restored data that differs from the backup"
         return Condition("Drilled", "False", "DrillFoundDifference", message)
     failed = [each for each in last if each.state is ChildState.FAILED]
     if failed:
@@ -118,11 +118,13 @@ def drilled(drills: Sequence[Child], selected: Collection[VolumeId], waiting: in
         message = f"{_named(stuck)} cannot continue ({stuck[0].reason}), and {waiting} more drills wait for it"
         return Condition("Drilled", "False", "DrillWaits", message)
     if not last:
-        return Condition("Drilled", "Unknown", "NoDrillYet", "no drill has ended yet")
+        return Condition("Drilled", "Unknown", "NoDrillYet", "no drill has finished yet")
     if never := set(selected) - {each.volume_id for each in last}:
-        message = f"{len(never)} of {len(selected)} volumes were never drilled, such as {min(never)}; the others passed"
+        message = (
+            f"{len(never)} of {len(selected)} volumes have never had a drill, such as {min(never)}; the others passed"
+        )
         return Condition("Drilled", "Unknown", "NoDrillYet", message)
-    message = f"the last drill of each of {len(last)} volumes got every byte back"
+    message = f"the last drill of each of {len(last)} volumes restored every byte correctly"
     return Condition("Drilled", "True", "DrillsPassed", message)
 
 

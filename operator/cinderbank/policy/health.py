@@ -19,14 +19,15 @@ def not_covered(selection: Selection, coverage: Coverage) -> tuple[str, str] | N
     if selection.unseen:
         names = _some(f"{claim} ({volume_id})" for volume_id, claim in selection.unseen.items())
         return "ClaimsNotInProject", (
-            f"selected claims are not backed up, as the project does not have their volumes: {names}. Use credentials of"
-            " their project in spec.template.spec.cloudCredentialsRef, or add them to spec.selector.exclude"
+            f"selected PVCs are not backed up, because the project does not have their volumes: {names}. Use"
+            " credentials of their project in spec.template.spec.cloudCredentialsRef, or add them to"
+            " spec.selector.exclude"
         )
     if coverage.lost:
         names = _some(f"{each.id} ({coverage.claims.get(each.id, each.name[:100])})" for each in coverage.lost)
         return "VolumesLost", (
-            f"volumes still exist, but spec.selector no longer matches them: {names}. Give them back their labels, name"
-            " or server, or select them; if they need no backups, add them to spec.selector.exclude.volumeIDs"
+            f"volumes still exist, but spec.selector no longer matches them: {names}. Restore their labels, name or"
+            " server, or select them; if they need no backups, add them to spec.selector.exclude.volumeIDs"
         )
     return None
 
@@ -37,7 +38,7 @@ def backups_succeeded(
     """Returns the condition BackupsSucceeded, and whether a person must act: a backup is Stalled, or has failed again."""
     ours = sorted((each for each in children if each.volume_id in selected), key=lambda each: each.run_at)
     if stuck := [each for each in ours if each.state is ChildState.WORKING and each.reason]:
-        message = f"VolumeBackups cannot continue: {_named(stuck)}; their condition Stalled says what to do"
+        message = f"VolumeBackups cannot continue: {_named(stuck)}; their Stalled condition explains what to do"
         return Condition("BackupsSucceeded", "False", "BackupsStalled", message), True
     ended: dict[VolumeId, list[Child]] = defaultdict(list)
     for each in ours:
@@ -45,7 +46,7 @@ def backups_succeeded(
             ended[each.volume_id].append(each)
     if failed := [of for of in ended.values() if of[-1].state is ChildState.FAILED]:
         is_again = any(of[-1].attempt or (len(of) > 1 and of[-2].state is ChildState.FAILED) for of in failed)
-        advice = "a new spec.trigger runs the policy now" if repeat_at is None else f"repeated at {repeat_at:%FT%TZ}"
+        advice = "a new spec.trigger runs the policy now" if repeat_at is None else f"retry at {repeat_at:%FT%TZ}"
         message = f"the last backup of {len(failed)} volumes failed: {_named(of[-1] for of in failed)}; {advice}"
         return Condition("BackupsSucceeded", "False", "BackupsFailed", message), is_again
     if lost := [of[-1] for of in ended.values() if of[-1].state is ChildState.LOST]:
@@ -68,16 +69,16 @@ def consistent(children: Iterable[Child], selected: Collection[VolumeId]) -> Con
     ended = newest_good(each for each in ours if each.run_at not in running)
     newest = [each for each in ended.values() if each.has_hooks]
     if failed := [each for each in newest if not each.is_consistent]:
-        message = f"the hooks did not hold for {_named(failed)}; their condition Consistent says why"
+        message = f"the hooks failed for {_named(failed)}; their Consistent condition explains why"
         return Condition("Consistent", "False", "HooksFailed", message)
     if len({(each.run_at, each.set_name) for each in newest}) > 1 or any(each.is_apart for each in newest):
         message = (
-            "the newest backups are of several freezes: a volume was skipped or failed, or one set cannot hold all"
+            "the newest backups are from different freezes: a volume was skipped or failed, or one set cannot hold all"
         )
         return Condition("Consistent", "False", "SetPartial", message)
     if not newest or len(newest) < len(selected):
         return Condition("Consistent", "Unknown", "NoBackupYet", "not every volume has a backup with hooks yet")
-    return Condition("Consistent", "True", "HooksHeld", "the newest backups of all volumes are of one freeze")
+    return Condition("Consistent", "True", "HooksHeld", "the newest backups of all volumes are from the same freeze")
 
 
 def _named(children: Iterable[Child]) -> str:

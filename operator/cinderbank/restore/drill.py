@@ -71,7 +71,7 @@ class ReportDifference(Effect):
             if not context.bank.report_difference(
                 known(memory.site), o.backup_id, known(memory.source).id, o.identity.uid
             ):
-                why = "the bank is ReadOnly here, so the difference is not reported in it"
+                why = "the bank is ReadOnly here, so the difference is not recorded in it"
                 context.records.event(NOT_REPORTED, why)
         except CinderbankError as error:
             # An outage ends at some time, and would also block the unpin. Any other error must not block the drill, and the
@@ -155,14 +155,14 @@ def _outcome(o: RestoreObserved, different: LostRanges | None) -> Outcome:
     of = f"backup {o.backup_id} (site {o.memory.site})"
     if different is None:
         message = (
-            f"{of} was restored into a scratch volume, and all {o.memory.size_bytes} bytes are"
-            " those of the backup; the volume is deleted"
+            f"{of} was restored into a scratch volume, and all {o.memory.size_bytes} bytes match the backup; the"
+            " volume is deleted"
         )
         return Outcome(Phase.COMPLETED, "Verified", message, o.now)
     shown = ", ".join(f"{first}-{last}" for first, last in different.ranges[:3])
     message = (
         f"{of} was restored into a scratch volume that differs from it. The chunks that differ have"
-        f" {different.lost_bytes} bytes in {different.count} ranges, the first: {shown}; status.different lists them. The"
-        " backup counts as damaged until a full check finds it intact. docs/verification.md says what to do"
+        f" {different.lost_bytes} bytes in {different.count} ranges, the first: {shown}; status.different lists them."
+        " The backup counts as damaged until a full check finds it intact. docs/verification.md explains what to do"
     )
     return Outcome(Phase.FAILED, "DrillFoundDifference", message, o.now)

@@ -143,8 +143,9 @@ def require_room_for_header(volume_gib: int, size_bytes: int) -> None:
     """
     if volume_gib * GIB < size_bytes + MOST_HEADER_BYTES:
         raise InvalidSpec(
-            f"the new volume is encrypted and has {volume_gib} GiB. When Cinder creates it from an image, the header of"
-            f" the encryption may push the last bytes out; set spec.target.sizeGiB: {volume_gib + 1} in a new VolumeRestore",
+            f"the new volume is encrypted and has {volume_gib} GiB. When Cinder creates it from an image, the"
+            f" encryption header may leave no space for the last bytes; set spec.target.sizeGiB: {volume_gib + 1} in a"
+            " new VolumeRestore",
             reason="TargetTooSmall",
         )
 
@@ -160,8 +161,8 @@ def encrypted_transport(request: RestoreRequest) -> TransportChoice:
     backup, by the header of the encryption, so their images differ."""
     if request.drill:
         raise Unsupported(
-            "the backup is of an encrypted volume, which a drill cannot compare. Restore it without spec.drill and"
-            " open it, or check its data in the bank with a BankCheck of level Full",
+            "the backup is of an encrypted volume, which a drill cannot verify. Restore it without spec.drill and open"
+            " it, or check its data in the bank with a BankCheck of level Full",
             reason="EncryptedVolume",
         )
     if request.transport in (Transport.QCOW2, Transport.DEVICE):
@@ -179,11 +180,11 @@ def plain_text_transport(o: RestoreObserved, volume_gib: int, size_bytes: int) -
     if o.request.transport is not Transport.RAW or o.request.drill:
         way_out = (
             f"Or set spec.transport: Raw and spec.target.sizeGiB: {size_bytes // GIB + 1} in a new VolumeRestore; the"
-            " plain text is then in a private Glance image until the restore ends"
+            " plaintext is then in a private Glance image until the restore ends"
         )
         raise Unsupported(
-            f"the backup has the plain text of an encrypted volume, so it needs a device: {why_no_device(o).message}."
-            f" {'' if o.request.drill else way_out}".rstrip(),
+            "the backup contains the plaintext of an encrypted volume, so it needs a device:"
+            f" {why_no_device(o).message}. {'' if o.request.drill else way_out}".rstrip(),
             reason="EncryptedVolume",
         )
     require_room_for_header(volume_gib, size_bytes)
@@ -218,8 +219,8 @@ def placed(placement: Placement, found: BackupDescription, size_gib: int) -> Pla
     if not header_bytes:
         return placement
     message = (
-        f"with the header of its encryption the volume is {header_bytes} bytes larger than a whole number of "
-        f"GiB, so the new volume has {size_gib} GiB"
+        f"with its encryption header, the volume is {header_bytes} bytes larger than a whole number of GiB, so the new"
+        f" volume has {size_gib} GiB"
     )
     warned = Warned("EncryptedVolumeGrows", message)
     return replace(placement, warnings=(*placement.warnings, warned))

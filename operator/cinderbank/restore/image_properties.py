@@ -205,14 +205,14 @@ def differences(
     if foreign := tuple(sorted(key for key in has if key not in kept and has[key] != had.get(key))):
         yield DeleteImageMetadata(volume.id, foreign), f"image metadata could not be deleted ({named(foreign)})"
     if missing := {key: value for key, value in kept.items() if has.get(key) != value}:
-        yield SetImageMetadata(volume.id, missing), f"image metadata could not be put back ({named(missing)})"
+        yield SetImageMetadata(volume.id, missing), f"image metadata could not be restored ({named(missing)})"
     # Another value is the storage driver's, and stays.
     there = volume.metadata.keys() | CINDERS_OWN
     if absent := {key: value for key, value in without_tags(metadata or {}).items() if key not in there}:
-        yield SetMetadata(volume.id, volume, absent), f"metadata could not be put back ({named(absent)})"
+        yield SetMetadata(volume.id, volume, absent), f"metadata could not be restored ({named(absent)})"
 
 
 def _left_out(o: RestoreObserved, volume: VolumeFacts) -> Iterator[str]:
     had = known(o.memory.source).image_metadata.keys() - {_VERIFIED}
     if keys := [key for key in had if not is_put_back(key) and key not in volume.image_metadata]:
-        yield f"image metadata that belongs to the old site, or has an invalid key, is left out ({named(keys)})"
+        yield f"image metadata that belongs to the old site, or has an invalid key, is omitted ({named(keys)})"

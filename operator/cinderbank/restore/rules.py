@@ -287,7 +287,7 @@ def canceled(o: RestoreObserved) -> Step | None:
     if not o.is_canceled:
         return None
     why = "by spec.cancel" if o.request.cancel else "because the object was deleted"
-    message = f"canceled {why} before the volume was ready; nothing of it is kept"
+    message = f"canceled {why} before the volume was ready; nothing is kept"
     return Conclude(Outcome(Phase.CANCELED, "Canceled", message, o.now))
 
 

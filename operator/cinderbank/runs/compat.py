@@ -32,7 +32,7 @@ class ReturnToDevice(Step):
         reason, why = "DeviceAvailable", "transport Auto now attaches a volume whenever it can"
         if is_leaving(memory):
             cause = "" if memory.last_error is None else f": {memory.last_error.message}"
-            reason, why = GLANCE_FAILED, f"the way through Glance has failed{cause}"
+            reason, why = GLANCE_FAILED, f"the transfer through Glance has failed{cause}"
         choice = TransportChoice(Transport.DEVICE, reason, f"continuing with a device, because {why}")
         context.records.event(reason, choice.message, warning=reason == GLANCE_FAILED)
         for step in (*self.undone, LEAVING, intents.TRANSFER, intents.TRANSFER_ERRORS, intents.TRANSFER_OUTAGES):

@@ -33,7 +33,7 @@ from cinderbank.runs.state import Memory, Outcome, Phase, Temporary
 from cinderbank.runs.wait_limits import cause_of, is_lasting
 
 PHASE_MESSAGES = {
-    Phase.PENDING: "checking what spec names",
+    Phase.PENDING: "checking what the spec refers to",
     Phase.SNAPSHOTTING: "taking a snapshot of the volume",
     Phase.CLONING: "creating a temporary volume from the snapshot",
     Phase.IMAGING: "copying the temporary volume into an image",
@@ -147,7 +147,7 @@ def blocked(error: CinderbankError) -> tuple[Condition, ...]:
 
 def accepted(s: Situation) -> Condition:
     if s.memory.source is not None or s.memory.claim is not None:
-        return Condition("Accepted", "True", "Accepted", "everything that spec names was found")
+        return Condition("Accepted", "True", "Accepted", "everything that the spec refers to was found")
     outcome, trouble = s.memory.outcome, s.memory.current_error
     if outcome is not None:
         return Condition("Accepted", "False", outcome.reason, outcome.message)
@@ -160,17 +160,19 @@ def cleaned_up(s: Situation) -> Condition:
     outcome, left = s.memory.outcome, ", ".join(f"{t.kind} {t.id}" for t in s.temporaries)
     if s.memory.is_final and intents.has_lost(s.memory):
         message = "the cloud did not answer a request. If it still takes effect within an hour, its result is deleted"
-        return Condition("CleanedUp", "False", "Settling", f"{message}. Left: {left}" if left else message)
+        return Condition("CleanedUp", "False", "Settling", f"{message}. Remaining: {left}" if left else message)
     if s.memory.is_final:
         return Condition("CleanedUp", "True", "CleanedUp", "no temporary resource is left in the cloud")
     if outcome is None:
         if not left and not s.is_observed and any(intents.find(s.memory, step) for step in intents.MADE_IN_CLOUD):
-            return Condition("CleanedUp", "Unknown", "NotObserved", "the cloud cannot be read, and a create has begun")
+            return Condition(
+                "CleanedUp", "Unknown", "NotObserved", "the cloud cannot be read, and a resource may have been created"
+            )
         if not left:
             return Condition("CleanedUp", "True", "NothingTemporary", "there are no temporary resources")
         return Condition("CleanedUp", "False", "InUse", f"in use: {left}")
     delay = s.memory.delay  # that of a run which was given up is older than its clean-up
     is_late = delay is not None and (delay.at - outcome.at).total_seconds() >= IN_ORDER_SECONDS and is_lasting(s.memory)
     reason = "CleanUpFailing" if is_stubborn(s.memory) or is_late else "CleaningUp"
-    parts = (f"left: {left}" if left else "", _doing(s)[1])
+    parts = (f"remaining: {left}" if left else "", _doing(s)[1])
     return Condition("CleanedUp", "False", reason, "; ".join(part for part in parts if part))

@@ -55,8 +55,8 @@ def for_backup(asked: Transport, previous: BackupDescription | None) -> Transpor
         return TransportChoice(Transport.VDI, "FirstBackup", message)
     if previous.content_format:
         message = (
-            f"in its last backup the volume's own bytes looked like a {previous.content_format} image, "
-            "which Cinder would unpack or refuse when it converts it"
+            f"in its last backup the volume's content looked like a {previous.content_format} image, which Cinder"
+            " would unpack or refuse when it converts it"
         )
         return TransportChoice(Transport.RAW, "ContentIsImage", message)
     used = previous.data_bytes / max(previous.size_bytes, 1)

@@ -160,7 +160,7 @@ def shortage(
     if all(each.stays for each in running):
         return None  # only `may_try` leads here
     free = {name: max(0, left[name] - of_all[name] + own[name]) for name in short}
-    message = f"waiting for other backups or restores of the project to end: {_figures(short, own, free)}"
+    message = f"waiting for other backups or restores of the project to finish: {_figures(short, own, free)}"
     return Shortage(frozenset(short), message, passes=True)
 
 

@@ -191,8 +191,10 @@ IMAGE_TOO_LARGE = (
 
 WAYS_OUT = {
     "003": "No back end matched or had enough space; ask the cloud's administrator about capacity.",
-    "004": f"{IMAGE_TOO_LARGE} Glance also refuses a volume whose own bytes look like a disk image that it "
-    "considers dangerous (qed, qcow2 with a backing file).",
+    "004": (
+        f"{IMAGE_TOO_LARGE} Glance also refuses a volume whose content looks like a disk image that it considers"
+        " dangerous (qed, qcow2 with a backing file)."
+    ),
     "006": "Free some quota or ask for more.",
     "007": "Cinder's conversion directory is too small for this volume; only the administrator can help.",
     "029": "Cinder found another image format in the data than it expected.",

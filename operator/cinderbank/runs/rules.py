@@ -241,7 +241,7 @@ def transfer_step(o: Observed) -> Step | None:
 
 def _movement(moved_at: datetime | None, now: datetime) -> str:
     if moved_at is None:
-        return "the Job runs, but its progress is not known: the log of its Pod cannot be read"
+        return "the Job is running, but its progress is not known: the log of its Pod cannot be read"
     if is_silent(moved_at, now):
         return f"the transfer waits for the cloud or the bank: no data has moved since {moved_at:%Y-%m-%dT%H:%M:%SZ}"
     return "data is being transferred"

@@ -92,7 +92,7 @@ def overdue(memory: Memory, now: datetime) -> Outcome | None:
         return None
     message = (
         f"{delay.message.rstrip('.')}. There was no progress for {timedelta(seconds=seconds)}, so the temporary"
-        " resources are deleted. Correct the cause, then start anew"
+        " resources are deleted. Correct the cause, then try again"
     )
     return Outcome(Phase.FAILED, delay.reason, message, now)
 

@@ -89,8 +89,10 @@ def volumes_called(bank: StoredBank, name: str, site: str | None) -> list[Volume
     names = ((each, (each.name, "/".join(each.claim or ()), (each.claim or ("", ""))[1])) for each in known)
     if found := sorted({each.key.volume_id for each, called in names if name in called}):
         return found
-    locked = " Without a key, names in encrypted backups cannot be read." * any(each.is_locked for each in known)
+    locked = " Without an encryption key, names in encrypted backups cannot be read." * any(
+        each.is_locked for each in known
+    )
     raise SourceGone(
-        f"no backup is of a volume or claim named {name!r}; `cinderbank bank ls` shows the names.{locked}",
+        f"there is no backup of a volume or PVC named {name!r}; `cinderbank bank list` shows the names.{locked}",
         reason="BackupNotFound",
     )

@@ -47,7 +47,7 @@ def _made(raw: Raw) -> Point | None:
     if not (is_made and taken and source and site and backup_id) or backup.is_deleting:
         return None
     key, banked = PointKey(site, BackupId(backup_id), VolumeId(source.id)), backup.condition("Banked")
-    fault = f"{title(raw)} says: {banked.message}" if banked.status == "False" else ""
+    fault = f"{title(raw)} reports: {banked.message}" if banked.status == "False" else ""
     name = backup.spec.backup_name or backup.metadata.name
     return Point(key, taken, source.name, name, _tags(backup), source.metadata, fault=fault)
 
@@ -131,7 +131,7 @@ def catalogue_gaps(bank: Raw, *, newest_only: bool = False) -> list[Warned]:
         f"its last sync failed ({status.reason})": status.reason,
         "it is suspended": spec.suspend,
         "it has a selector": any(stored(spec.selector).values()),
-        "it leaves out backups": (lacks_volumes(status) if newest_only else status.left_out) or status.names_taken,
+        "it omits backups": (lacks_volumes(status) if newest_only else status.left_out) or status.names_taken,
     }
     why = ", and ".join(text for text, holds in causes.items() if holds)
-    return [Warned(NOT_ALL_SEARCHED, f"the catalogue of {title(bank)} may lack backups: {why}")] if why else []
+    return [Warned(NOT_ALL_SEARCHED, f"the catalog of {title(bank)} may lack backups: {why}")] if why else []

@@ -64,18 +64,18 @@ def _definitions(cluster: Cluster) -> Iterator[Finding]:
         if annotations.get(HASH_ANNOTATION) != schema_hash(each):
             others.append(each.kind)
     if others:
-        text = f"Missing, or of another release than this command: {_some(others)}. Install one release of both."
+        text = f"Missing, or from a different release than this CLI: {_some(others)}. Install the same release of both."
         yield Finding("warning", "CRDs", text)
     else:
-        yield Finding("ok", "CRDs", "They are of the same release as this command.")
+        yield Finding("ok", "CRDs", "They are from the same release as this CLI.")
 
 
 def _operator(cluster: Cluster) -> Iterator[Finding]:
     absent = absence(cluster)
     if absent is None:
-        yield Finding("ok", "operator", f"It runs, and serves namespace {cluster.namespace}.")
+        yield Finding("ok", "operator", f"The operator is running and serves namespace {cluster.namespace}.")
     elif has_worked_lately(cluster):
-        yield Finding("warning", "operator", f"It has just stopped, or runs outside of the cluster. {absent}")
+        yield Finding("warning", "operator", f"The operator has just stopped, or runs outside of the cluster. {absent}")
     else:
         yield Finding("problem", "operator", absent)
 
@@ -85,9 +85,9 @@ def _objects(cluster: Cluster) -> Iterator[Finding]:
         objects = list(cluster.all(kind))
         yield from examine_objects(objects)
         if not objects and kind == BACKUP_BANK:
-            yield Finding("problem", word, f"Namespace {cluster.namespace} has none. Run `cinderbank init`.")
+            yield Finding("problem", word, f"Namespace {cluster.namespace} has no BackupBank. Run `cinderbank init`.")
         if not objects and kind == VOLUME_BACKUP_POLICY:
-            yield Finding("note", word, "There is none, so nothing is backed up on a schedule (docs/policies.md).")
+            yield Finding("note", word, "There is no policy, so nothing is backed up on a schedule (docs/policies.md).")
 
 
 def examine_objects(objects: Sequence[Raw]) -> Iterator[Finding]:
@@ -105,12 +105,13 @@ def examine_objects(objects: Sequence[Raw]) -> Iterator[Finding]:
             yield Finding("ok", "bank", f"{title(raw)} is ready: {mode}, {how}.")
             if bank.status.patches is False and bank.spec.patches is None and not is_read_only(bank.spec):
                 text = (
-                    f"{title(raw)} stores whole chunks, which for a database is most of a full backup each night. Once every"
-                    " site that uses this bank runs version 0.3.0 or later, set spec.patches: true (docs/banks.md#patches)."
+                    f"{title(raw)} stores whole chunks, so an incremental backup of a database is almost as large as a"
+                    " full one. Once every site that uses this bank runs version 0.3.0 or later, set spec.patches:"
+                    " true (docs/banks.md#patches)."
                 )
                 yield Finding("note", "bank", text)
     if reserved := [title(raw) for raw in objects if is_reserved(raw)]:
-        yield Finding("note", "restore", f"{_some(reserved)}: the volume is reserved, and waits for its claim.")
+        yield Finding("note", "restore", f"{_some(reserved)}: the volume is reserved, and waits for its PVC.")
     for (level, word, _), found in by_reason.items():
         yield Finding(level, word, f"{_some([name for name, _ in found])}: {text_of(found[0][1])}")
 
@@ -183,7 +184,7 @@ def _rights_finding(connection: Connection, cinder: OpenStackCinder) -> Finding:
     try:
         OpenStackGlance(connection).images_named(NOTHING)
     except Forbidden as error:
-        return Finding("warning", "rights", f"Only devices can work: {error.message} (docs/clouds.md).")
+        return Finding("warning", "rights", f"Only the Device transport can work: {error.message} (docs/clouds.md).")
     return roles_finding(limits.roles(connection))
 
 
@@ -192,8 +193,8 @@ def roles_finding(roles: Sequence[str]) -> Finding:
     if names & {"member", "admin"}:
         return Finding("ok", "rights", has)
     if names == {"reader"}:
-        return Finding("problem", "rights", f"{has} They can create nothing. Give them the role member.")
-    text = "Check that they may do what docs/clouds.md lists; by default that takes the role member."
+        return Finding("problem", "rights", f"{has} They cannot create resources. Give them the role member.")
+    text = "Check that they have the permissions that docs/clouds.md lists; by default that requires the role member."
     return Finding("note", "rights", f"{has if roles else 'Keystone names no role of the credentials.'} {text}")
 
 
@@ -204,8 +205,8 @@ def token_finding(lifetime: timedelta | None, volumes: Sequence[VolumeFacts]) ->
     text = f"A token is valid for {lifetime.total_seconds() / 60:.0f} minutes."
     if names := _larger(volumes, lifetime / timedelta(hours=1) * SLOW_GIB_PER_HOUR):
         text += (
-            f" Cinder may need longer to copy {names} into Glance. Ask its administrator whether it sends service tokens"
-            " (docs/clouds.md#tokens), or use devices."
+            f" Cinder may need longer to copy {names} into Glance. Ask its administrator whether it sends service"
+            " tokens (docs/clouds.md#tokens), or use the Device transport."
         )
         return Finding("note", "tokens", text)
     return Finding("ok", "tokens", text)
@@ -219,7 +220,7 @@ def quota_finding(left: QuotaLeft | None, volumes: Sequence[VolumeFacts]) -> Fin
     """Whether the backup of each volume would begin, once the running backups and drills have ended."""
     needs = "A running backup needs one snapshot, one volume, and twice the size of its volume."
     if left is None:
-        return Finding("note", "quota", f"Cinder does not show it. {needs}")
+        return Finding("note", "quota", f"Cinder does not show the quota. {needs}")
     counts = {"volumes": left.volumes, "snapshots": left.snapshots, "GiB": left.gib, **left.of_types}
     counts["GiB for one volume"] = left.per_volume_gib
     text = f"Left: {', '.join(f'{count} {unit}' for unit, count in counts.items() if count is not None) or 'no limit'}."
@@ -247,7 +248,7 @@ def encryption_finding(types: Sequence[str], volumes: Sequence[VolumeFacts]) -> 
     encrypted = [each for each in volumes if each.encrypted]
     types = sorted({*types, *(each.volume_type for each in encrypted)})
     needs = (
-        "Encrypted volumes need a bank with a key (`init --key-file`), and either devices or"
+        "Encrypted volumes need a bank with an encryption key (`init --key-file`), and either the Device transport or"
         " `--set encryptedVolumes=EscrowKey`."
     )
     if encrypted:
@@ -255,8 +256,8 @@ def encryption_finding(types: Sequence[str], volumes: Sequence[VolumeFacts]) -> 
             "warning", "encryption", f"Cinder encrypts {_larger(encrypted, 0)}; types: {_some(types)}. {needs}"
         )
     if types:
-        return Finding("note", "encryption", f"These volume types encrypt: {_some(types)}. {needs}")
-    return Finding("ok", "encryption", "Cinder encrypts no volume of the project.")
+        return Finding("note", "encryption", f"These volume types are encrypted: {_some(types)}. {needs}")
+    return Finding("ok", "encryption", "The project has no encrypted volumes.")
 
 
 def formats_finding(formats: Sequence[object] | None) -> Finding:
@@ -278,7 +279,7 @@ def size_finding(left_mib: int | None, volumes: Sequence[VolumeFacts]) -> Findin
         return Finding("warning", "image size", text)
     cap = "Glance does not show its image_size_cap. The default is 1 TiB"
     if names := _larger(volumes, DEFAULT_IMAGE_CAP_GIB):
-        text = f"{cap}, which may be too little for {names}. Ask its administrator, or use devices."
+        text = f"{cap}, which may be too little for {names}. Ask its administrator, or use the Device transport."
         return Finding("warning", "image size", text)
     return Finding("note", "image size", f"{cap}, and no volume is larger.")
 
@@ -298,11 +299,16 @@ def _devices(cluster: Cluster, of_nodes: JobCloud, auth_url: str, has_overrides:
     elif not _has_server(of_nodes, ids):
         lacks.append("the nodes are not servers of this project (see `init --nodes-cloud`)")
     if lacks:
-        text = f"Volumes go through Glance, which for much data is slower than attaching them (docs/transport.md): {'; '.join(lacks)}."
+        text = (
+            "Volumes go through Glance, which is slower than attaching them if they hold a lot of data"
+            f" (docs/transport.md): {'; '.join(lacks)}."
+        )
         yield Finding("note", "devices", text)
     else:
         yield Finding(
-            "ok", "devices", "Volumes can be attached to the nodes, which for much data is faster than Glance."
+            "ok",
+            "devices",
+            "Volumes can be attached to the nodes, which is faster than Glance if they hold a lot of data.",
         )
 
 

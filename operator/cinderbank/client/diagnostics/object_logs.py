@@ -63,7 +63,7 @@ def _events(cluster: Cluster, raw: Raw | None) -> Iterator[Line]:
 def _of_pods(cluster: Cluster, raw: Raw | None, gaps: list[str]) -> Iterator[Line]:
     namespaces = sorted({each["metadata"]["namespace"] for each in operators(cluster)})
     if not namespaces:
-        gaps.append(f"No operator of this cluster serves namespace {cluster.namespace}, so there is no log of one.")
+        gaps.append(f"No operator of this cluster serves namespace {cluster.namespace}, so there is no operator log.")
     uid = raw["metadata"]["uid"] if raw else ""
     for namespace in namespaces:
         path = f"{namespace_path(namespace)}/pods"

@@ -34,7 +34,7 @@ def absence(cluster: Cluster) -> str | None:
     if any(at(raw, "status.readyReplicas") for raw in found):
         return None
     namespace = found[0]["metadata"]["namespace"]
-    return f"No Pod of the operator is ready. `kubectl -n {namespace} describe deployments,pods` says why."
+    return f"No Pod of the operator is ready. `kubectl -n {namespace} describe deployments,pods` shows why."
 
 
 def has_worked_lately(cluster: Cluster) -> bool:

@@ -18,7 +18,7 @@ from cinderbank.errors import Forbidden
 from cinderbank.stores.s3.store import S3Store
 
 TOPIC = "S3 keys"
-LEAST = "Give them only the rights that `cinderbank bank policy` prints."
+LEAST = "Give them only the permissions that `cinderbank bank policy` prints."
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,14 +59,20 @@ def _may_end_locks(bank: StoredBank, store: S3Store) -> bool | None:
 
 def findings(found: Exposure, name: str) -> Iterator[Finding]:
     """`name` stands for the bank."""
-    keys, lock = f"The keys of {name}", found.lock
+    keys, lock = f"The S3 credentials of {name}", found.lock
     if found.is_read_only:
         if found.may_delete_versions:
             yield Finding(
-                "warning", TOPIC, f"{keys} only restore, but can destroy backups that are not locked. {LEAST}"
+                "warning",
+                TOPIC,
+                f"{keys} are only used for restores, but can destroy backups that are not locked. {LEAST}",
             )
         else:
-            yield Finding("note", TOPIC, f"{keys} only restore. If they may write, they can harm backups. {LEAST}")
+            yield Finding(
+                "note",
+                TOPIC,
+                f"{keys} are only used for restores. If they have write permission, they can damage backups. {LEAST}",
+            )
     elif lock is None:
         yield _without_lock(found, keys)
         if found.bucket is not None and found.bucket.default_days:
@@ -78,21 +84,24 @@ def findings(found: Exposure, name: str) -> Iterator[Finding]:
             yield Finding("warning", TOPIC, text)
     elif found.bucket is not None and not found.bucket.is_enabled:
         yield Finding(
-            "problem", TOPIC, f"{keys} can destroy every backup: the bucket has no object lock (docs/locks.md)."
+            "problem", TOPIC, f"{keys} can destroy every backup: the bucket has no S3 Object Lock (docs/locks.md)."
         )
     elif found.may_end_locks:
         text = (
-            f"{keys} can end the lock of every backup, and so destroy it, at the latest through the lifecycle rule. {LEAST}"
-            " If they have only these, as on MinIO, use Compliance."
+            f"{keys} can remove the lock of every backup, and so destroy it, at the latest through the lifecycle rule."
+            f" {LEAST} If they have only those permissions, as on MinIO, use Compliance mode."
         )
         yield Finding("warning", TOPIC, text)
     elif lock.mode is LockMode.GOVERNANCE and found.may_delete_versions:
-        text = f"{keys} may delete versions. They can destroy every backup, if they may also bypass Governance. {LEAST}"
+        text = (
+            f"{keys} may delete object versions. They can destroy every backup if they may also bypass Governance."
+            f" {LEAST}"
+        )
         yield Finding("warning", TOPIC, text)
     elif lock.mode is LockMode.GOVERNANCE and found.may_end_locks is None:
         text = (
-            f"{keys} cannot delete versions. If they can end a lock in Governance mode, as on MinIO, they can destroy"
-            " backups through the lifecycle rule. `cinderbank bank verify-store` tries that."
+            f"{keys} cannot delete versions. If they can remove a lock in Governance mode, as on MinIO, they can"
+            " destroy backups through the lifecycle rule. `cinderbank bank verify-store` tests that."
         )
         yield Finding("note", TOPIC, text)
     else:
@@ -104,7 +113,7 @@ def findings(found: Exposure, name: str) -> Iterator[Finding]:
 
 def _without_lock(found: Exposure, keys: str) -> Finding:
     if not found.has_versions:
-        why = "the bucket keeps no versions"
+        why = "the bucket is not versioned"
     elif found.may_delete_versions:
         why = "they may delete versions"
     else:

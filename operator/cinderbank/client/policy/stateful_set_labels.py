@@ -20,8 +20,8 @@ def labels_of_stateful_set(cluster: Cluster, name: str) -> dict[str, str]:
         found, claims = cluster.api.get(path), list(cluster.api.list_all(claim_path(cluster.namespace)))
     except Forbidden as error:
         raise Forbidden(
-            "--statefulset needs permission to get StatefulSets and list PVCs, which the ClusterRole `view` has; or give"
-            f" the labels of the PVCs with --claims ({error.message})"
+            "--statefulset needs permission to get StatefulSets and list PVCs, which the ClusterRole `view` has; or"
+            f" give the labels of the PVCs with --selector ({error.message})"
         ) from error
     if found is None:
         raise SourceGone(f"namespace {cluster.namespace} has no StatefulSet {name!r}; `kubectl get sts` lists them")
@@ -34,7 +34,9 @@ def exact_labels(stateful_set: Raw, claims: Mapping[str, Mapping[str, str]], nam
     StatefulSet and no other."""
     name, templates = at(stateful_set, "metadata.name"), at(stateful_set, "spec.volumeClaimTemplates")
     if not templates:
-        raise InvalidSpec(f"StatefulSet {name} has no volumeClaimTemplates; select its PVCs with --claims LABEL=VALUE")
+        raise InvalidSpec(
+            f"StatefulSet {name} has no volumeClaimTemplates; select its PVCs with --selector LABEL=VALUE"
+        )
     own = claims.keys() & claims_of_stateful_set(stateful_set, claims).names
 
     def matching(labels: Mapping[str, str]) -> set[str]:
@@ -51,7 +53,7 @@ def exact_labels(stateful_set: Raw, claims: Mapping[str, Mapping[str, str]], nam
     text = labels_text(labels)
     if not labels:
         raise InvalidSpec(
-            f"StatefulSet {name} gives its PVCs no common label; label them, and use --claims LABEL=VALUE"
+            f"StatefulSet {name} gives its PVCs no common label; label them, and use --selector LABEL=VALUE"
         )
     if missed := sorted(own - matching(labels)):
         raise InvalidSpec(
@@ -60,7 +62,7 @@ def exact_labels(stateful_set: Raw, claims: Mapping[str, Mapping[str, str]], nam
         )
     if others := sorted(matching(labels) - own):
         raise InvalidSpec(
-            f"the labels of StatefulSet {name} also select other PVCs: {format_names(others)}. Use --claims {text} to back up"
-            " all of them, or give its PVCs a label of their own for --claims"
+            f"the labels of StatefulSet {name} also select other PVCs: {format_names(others)}. Use --selector {text}"
+            " to back up all of them, or give its PVCs a label of their own for --selector"
         )
     return labels

@@ -82,9 +82,9 @@ def other_data(restore: ClaimRestore | None, site: str | None, as_of: datetime |
     if restore is None or (resolved := restore.view.status.resolved) is None:
         return ""
     if as_of and resolved.snapshot_at > as_of:
-        return f"{restore.title} has the snapshot of {resolved.snapshot_at:%Y-%m-%d %H:%M:%S}Z, later than --as-of"
+        return f"{restore.title} restores the snapshot of {resolved.snapshot_at:%Y-%m-%d %H:%M:%S}Z, later than --as-of"
     if site and resolved.site != site:
-        return f"{restore.title} has a backup of site {resolved.site}, not of {site}"
+        return f"{restore.title} restores a backup of site {resolved.site}, not of {site}"
     return ""
 
 
@@ -92,10 +92,10 @@ def other_volume(volume: str, replace_command: str, waiting: ClaimRestore | None
     first = f"Cancel {waiting.title}. Then " if waiting else ""
     return Problem(
         "ClaimHasOtherVolume",
-        f"the claim is bound to PersistentVolume {volume}, which has no restored data",
-        "The claim was created before a volume was reserved for it. Its volume may be empty.",
-        f"{first}{replace_command} swaps the volume, and keeps the present one. If that has backups by now, add --as-of"
-        " with a time before the claim was created.",
+        f"the PVC is bound to PersistentVolume {volume}, which has no restored data",
+        "The PVC was created before a volume was reserved for it. Its volume may be empty.",
+        f"{first}{replace_command} replaces the volume and retains the current one. If the current volume already has"
+        " backups, add --as-of with a time before the PVC was created.",
     )
 
 
@@ -122,8 +122,8 @@ def with_doubts(plans: Sequence[Planned], last_at: Mapping[str, datetime]) -> li
         behind = max(newest, last_at.get(each.resolved.site, newest)) - each.resolved.snapshot_at
         if behind > ORIGINAL_ENDED:
             message = (
-                f"the last backup of claim {each.label} is {behind.total_seconds() / 3600:.0f} hours older than that of"
-                " others. If the claim was deleted on purpose, delete its VolumeRestore"
+                f"the last backup of PVC {each.label} is {behind.total_seconds() / 3600:.0f} hours older than that of"
+                " others. If the PVC was deleted on purpose, delete its VolumeRestore"
             )
             warnings[each.label].append(Warned("ClaimMayBeGone", message))
         elif "/" in (run := run_of(each)[1]):
@@ -133,7 +133,7 @@ def with_doubts(plans: Sequence[Planned], last_at: Mapping[str, datetime]) -> li
         for each in own:
             warnings[each.label] += differ
     if len(sites := sorted({each.resolved.site for each in possible})) > 1:
-        several = Warned("SeveralSites", f"the claims are of the sites {', '.join(sites)}; --site takes those of one")
+        several = Warned("SeveralSites", f"the PVCs are from the sites {', '.join(sites)}; --site selects one of them")
         for each in possible:
             warnings[each.label].append(several)
     return [each.noting(warnings[each.label]) for each in plans]

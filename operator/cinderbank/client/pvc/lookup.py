@@ -51,7 +51,7 @@ def by_labels(cluster: Cluster, selector: str) -> Selected:
     """Raises Forbidden, and SourceGone if there is none."""
     if not (names := sorted(volumes_of_claims(cluster, selector))):
         raise SourceGone(
-            f"no claim of namespace {cluster.namespace} has the labels {selector!r}; `kubectl get pvc --show-labels`"
+            f"no PVC of namespace {cluster.namespace} has the labels {selector!r}; `kubectl get pvc --show-labels`"
             " lists them"
         )
     return Selected(names)
@@ -64,11 +64,11 @@ def by_stateful_set(cluster: Cluster, name: str, existing: Iterable[str]) -> Sel
         found = cluster.api.get(f"/apis/apps/v1/namespaces/{namespace}/statefulsets/{quote(name, safe='')}")
     if found is None:
         raise SourceGone(
-            f"namespace {cluster.namespace} has no StatefulSet {name!r}; name the claims with --claim or --selector"
+            f"namespace {cluster.namespace} has no StatefulSet {name!r}; name the PVCs with --pvc or --selector"
         )
     if not (selected := claims_of_stateful_set(found, existing)).names:
         raise SourceGone(
-            f"the volumeClaimTemplates of StatefulSet {name} have no claims; name the claims with --claim or --selector"
+            f"the volumeClaimTemplates of StatefulSet {name} have no PVCs; name the PVCs with --pvc or --selector"
         )
     return selected
 
@@ -96,8 +96,8 @@ def require_room(selected: Selected, planned_gib: Mapping[str, int]) -> None:
     for name, least in selected.least_gib:
         if planned_gib.get(name, least) < least:
             raise InvalidSpec(
-                f"the StatefulSet creates the claim {name} with {least} GiB, but the restored volume would have"
-                f" {planned_gib[name]}. Add --size-gib {least}, or grow the claim first",
+                f"the StatefulSet creates the PVC {name} with {least} GiB, but the restored volume would have"
+                f" {planned_gib[name]}. Add --size-gib {least}, or expand the PVC first",
                 reason="ClaimIncompatible",
             )
 
@@ -147,6 +147,6 @@ def _right(cluster: Cluster, right: str) -> Iterator[None]:
         yield
     except Forbidden as error:
         raise Forbidden(
-            f"you need the right to {right} in namespace {cluster.namespace}. Kubernetes' role `view` has it;"
+            f"you need permission to {right} in namespace {cluster.namespace}. The ClusterRole `view` has it;"
             f" cinderbank's own roles do not ({error.message})"
         ) from error

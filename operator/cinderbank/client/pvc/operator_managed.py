@@ -96,7 +96,7 @@ class Outlook:
         if creator.kind is CreatorKind.UNKNOWN:
             self.problems[label] = explained("ClaimCreatorUnknown", f"it is not known what created this PVC: {why}")
         elif creator.kind is CreatorKind.CONTROLLER and is_reserved:
-            message = f"{restore.title} only reserves the volume, but the PVC points to a controller ({why})"
+            message = f"{restore.title} only reserves the volume, but the PVC appears to belong to a controller ({why})"
             self.problems[label] = explained("ClaimOnlyReserved", message)
         elif creator.kind is CreatorKind.POD:
             self._notes["these PVCs were ephemeral, so only a Pod of the same name gets their data"].append(label)

@@ -83,11 +83,12 @@ class _Survey:
             self.in_banks.setdefault(each, set()).update(claims)
         if names := [f"{each.key.volume_id} ({each.name})" for each in found.without_claim]:
             self.notes.append(
-                f"these volumes had no claim, and are not restored; `cinderbank restore ID` restores one: {format_names(names)}"
+                "these volumes had no PVC, and are not restored; `cinderbank restore ID` restores one:"
+                f" {format_names(names)}"
             )
         for point in found.unreadable:
             assert point.unreadable is not None
-            message = f"it is not known whether it had a claim: {point.problem}"
+            message = f"it is not known whether it had a PVC: {point.problem}"
             self.problems[f"volume {point.key.volume_id}"] = explained(point.unreadable.reason, message)
         own, sources, other_banks = dict(found.claims.get(namespace, {})), {}, {}
         for bank, claims in self._in_other_banks(backend, own):
@@ -99,7 +100,7 @@ class _Survey:
             if len(old) == 1:
                 sources[name] = old[0], name
             else:
-                message = f"--map-namespace gives this name to claims of the namespaces {', '.join(old)}"
+                message = f"--map-namespace gives this name to PVCs of the namespaces {', '.join(old)}"
                 self.problems[f"{namespace}/{name}"] = explained("NamespacesCollide", message)
         self.notes += [each.message for each in backend.gaps()]
         forks = diverged(each for each in every if request.site and each.at <= (request.as_of or each.at))
@@ -152,8 +153,9 @@ class _Survey:
             expired = [it for it, old in claims.items() if it not in own and all((ns, it) in ended for ns in old)]
             if expired:
                 self.notes.append(
-                    f"these claims of namespace {backend.namespace} are not restored, as their backups have ended, and"
-                    f" only the copies in BackupBank {name} are left; --bank {name} restores them: {format_names(expired)}"
+                    f"these PVCs of namespace {backend.namespace} are not restored, because they are no longer backed"
+                    f" up, and only the copies in BackupBank {name} are left; --bank {name} restores them:"
+                    f" {format_names(expired)}"
                 )
             yield name, {claim: old for claim, old in claims.items() if claim not in expired}
 
@@ -165,7 +167,8 @@ class _Survey:
         part.plans = [each for each in part.plans if each.label not in gone]
         if gone:
             self.notes.append(
-                f"these claims are not restored, as their volumes were only backed up after them: {format_names(gone)}"
+                "these PVCs are not restored, because their volumes were only backed up after the PVCs were gone:"
+                f" {format_names(gone)}"
             )
 
     def add_claims(
@@ -188,21 +191,23 @@ class _Survey:
             if volume and not disaster_recovery.is_restored(history, claim, volume):
                 self.problems[label] = disaster_recovery.other_volume(volume, replacing(), begun)
             elif why := disaster_recovery.other_data(begun or maker, request.site, request.as_of):
-                way = f"{replacing()} swaps the volume, and keeps the present one."
+                way = f"{replacing()} replaces the volume and retains the current one."
                 if begun and not volume:
                     cancel = backend.suggest("cancel", begun.title)
-                    way = f"Run {cancel}, and then this command again."
+                    way = f"Run {cancel}, and then run this command again."
                 self.problems[label] = replace(explained("ClaimHasOtherBackup", why), action=way)
             elif begun:
                 part.restores[label] = begun.raw
                 taken = begun.view.status.snapshot_taken_at
-                of = f", of the snapshot of {taken:%Y-%m-%d %H:%M:%S}Z" if taken else ""
-                self.notes.append(f"{label} has {begun.title} already{of}; to choose anew, cancel that")
+                of = f", from the snapshot of {taken:%Y-%m-%d %H:%M:%S}Z" if taken else ""
+                self.notes.append(
+                    f"{label} already has {begun.title}{of}; to choose another backup, cancel that restore"
+                )
             elif volume:
                 part.created += [maker.raw] if maker and maker.target.mode is ClaimMode.CREATE else []
                 self.notes.append(f"{label} is skipped: it is bound to the restored volume {volume}")
             elif bank:
-                why = f"BackupBank {bank} has this claim, and {backend.bank_name} does not"
+                why = f"BackupBank {bank} has this PVC, and {backend.bank_name} does not"
                 self.problems[label] = explained("ClaimInOtherBank", why)
             else:
                 spec = claim_spec(request, backend.bank_name, backend.credentials, source)
@@ -267,12 +272,12 @@ def _survey_namespace(backend: ClusterBackend, survey: _Survey) -> None:
     others = sorted(survey.in_banks.keys() - {backend.namespace})
     if backend.namespace not in survey.seen and not survey.problems:
         raise InvalidSpec(
-            f"the bank has no claim of namespace {backend.namespace}, but of: {format_names(others) or 'none'}. Give --namespace,"
-            f" --all-namespaces, or --map-namespace OLD={backend.namespace}"
+            f"the bank has no PVC of namespace {backend.namespace}; it has PVCs of: {format_names(others) or 'none'}."
+            f" Use --namespace, --all-namespaces, or --map-namespace OLD={backend.namespace}"
         )
     if others:
         survey.notes.append(
-            f"the claims of these namespaces are not restored without --all-namespaces: {format_names(others)}"
+            f"the PVCs of these namespaces are not restored without --all-namespaces: {format_names(others)}"
         )
 
 
@@ -289,7 +294,7 @@ def _survey_cluster(backend: ClusterBackend, survey: _Survey) -> None:
         lacks = "its own BackupBank does not list them" if namespace in namespaces else "it has no BackupBank here"
         survey.problems[f"namespace {namespace}"] = Problem(
             "BankNotFound",
-            f"a bank has its claims {format_names(sorted(survey.in_banks[namespace]))}, but {lacks}",
+            f"a bank has its PVCs {format_names(sorted(survey.in_banks[namespace]))}, but {lacks}",
             "Each namespace restores with its own BackupBank and credentials. Secrets are never copied.",
             f"Create the namespace, and in it the Secrets and the BackupBank (`cinderbank init -n {namespace}`). Then run"
             f" this command again. Or add --map-namespace {namespace}=NEW.",
@@ -297,12 +302,12 @@ def _survey_cluster(backend: ClusterBackend, survey: _Survey) -> None:
     for namespace, own in survey.in_own_banks.items():
         if missed := sorted(survey.in_banks.get(namespace, set()) - own):
             survey.notes.append(
-                f"these claims of namespace {namespace} are not restored, as only a BackupBank of another namespace"
+                f"these PVCs of namespace {namespace} are not restored, because only a BackupBank of another namespace"
                 f" lists them: {format_names(missed)}"
             )
     if not survey.seen and not survey.problems:
         of_site = f" of site {survey.request.site}" if survey.request.site else ""
         raise InvalidSpec(
-            f"no BackupBank of this cluster lists a claim{of_site}; `cinderbank get points -A` shows what they have, and"
+            f"no BackupBank of this cluster lists a PVC{of_site}; `cinderbank get points -A` shows what they have, and"
             " `cinderbank init` creates one"
         )

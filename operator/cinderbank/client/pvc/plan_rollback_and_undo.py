@@ -84,7 +84,8 @@ def plan_rollback_to_backup(
     apart = [each.label for each in plans if common_run.run_of(each) != common_run.run_of(plans[0])]
     if apart and not any(each.problem for each in plans):
         raise InvalidSpec(
-            f"the run of this backup has no usable backup of {format_names(apart)}. Choose another backup, or fewer claims",
+            f"the run of this backup has no usable backup of {format_names(apart)}. Choose another backup, or fewer"
+            " PVCs",
             reason="NoCommonRun",
         )
     proposal = _rollback_to([plans[0].noting(warnings), *plans[1:]], now)
@@ -136,7 +137,7 @@ def _plan_set(
     objects = members(begun.name if begun else history.new_set_name(order, proposal.specs), order, proposal.specs)
     pods, notes = lookup.users_of(cluster, objects) if objects else [], [*proposal.notes]
     if is_undo and (lone := [each.name for each in pods if not each.returns]):  # other dry runs say so themselves
-        notes.append(f"no controller creates these Pods again after they are deleted: {', '.join(lone)}")
+        notes.append(f"no controller recreates these Pods after they are deleted: {', '.join(lone)}")
     return replace(
         RestorePlan.of(proposal.columns, proposal.rows, proposal.plans, notes),
         objects=objects,
@@ -174,7 +175,9 @@ def _propose_rollback(backend: ClusterBackend, request: RollbackRequest, now: No
             plans += common_run.in_same_run(plans, idle, planner)
         require_room(found, {each.label: each.row["sizeBytes"] // GIB for each in plans})
         if left := [each.label for each in idle if each.label not in {it.label for it in plans}]:
-            notes.append(f"these claims of scaled-down replicas have no such backup, and stay: {format_names(left)}")
+            notes.append(
+                f"these PVCs of scaled-down replicas have no matching backup, and are not changed: {format_names(left)}"
+            )
     return _rollback_to(plans, now, notes)
 
 
@@ -233,4 +236,6 @@ def selected(cluster: Cluster, arguments: SwapRequest, existing: Collection[str]
 
 def require_one_set(claims: Collection[str]) -> None:
     if len(claims) > MOST_MEMBERS:
-        raise InvalidSpec(f"these are {len(claims)} claims, and one restart swaps at most {MOST_MEMBERS}; select fewer")
+        raise InvalidSpec(
+            f"{len(claims)} PVCs are selected, but one rollback replaces at most {MOST_MEMBERS}; select fewer"
+        )

@@ -36,21 +36,21 @@ def of_claims(history: History, claims: Sequence[str], volumes: Mapping[str, str
             swaps[swap.name] = swap
     if not swaps and not found.already:
         raise InvalidSpec(
-            f"no completed VolumeRestore with the mode Replace gave {format_names(others)} the present volume; `cinderbank get"
-            " restores` lists those that exist",
+            f"no completed VolumeRestore with the mode Replace gave {format_names(others)} the current volume;"
+            " `cinderbank get restores` lists those that exist",
             reason=NOTHING_TO_UNDO,
         )
     for swap in swaps.values():
         members = _whole(swap)
         if left := [it.claim for it in members if it.claim not in claims or not _is_in_force(history, it, volumes)]:
             raise InvalidSpec(
-                f"{members[0].title} has swapped {format_names(swap.claims)} together, but this would leave out {format_names(left)}."
-                f" To undo the whole set, give `--undo {members[0].title}` alone",
+                f"{members[0].title} rolled back {format_names(swap.claims)} together, but this would leave out"
+                f" {format_names(left)}. To undo the whole set, use `--undo {members[0].title}` alone",
                 reason="SetNotWhole",
             )
         _add(found, members)
     if unchanged := [*others, *(each.claim for each in found.already)]:
-        found.notes.append(f"not changed, as they have no rollback to undo: {format_names(unchanged)}")
+        found.notes.append(f"not changed, because they have no rollback to undo: {format_names(unchanged)}")
     return _checked(found)
 
 
@@ -65,7 +65,7 @@ def of_restore(history: History, name: str, volumes: Mapping[str, str]) -> Undo:
     found.already = [history.giver(each.claim, each.swap.old_volume) or each for each in back]
     _add(found, [_keeper(history, each) for each in members if each not in back])
     if changed := [each.claim for each in found.restores if not _is_in_force(history, each, volumes)]:
-        found.notes.append(f"these claims have got other volumes since restore/{name}: {format_names(changed)}")
+        found.notes.append(f"these PVCs were bound to other volumes since restore/{name}: {format_names(changed)}")
     return _checked(found)
 
 
@@ -95,13 +95,13 @@ def _whole(swap: Swap) -> list[ClaimRestore]:
     """The members that have swapped their volumes. Raises InvalidSpec."""
     first = swap.members[0].title
     if not swap.has_ended:
-        raise InvalidSpec(f"{first} has not ended; wait for it, or cancel it", reason=NOTHING_TO_UNDO)
+        raise InvalidSpec(f"{first} has not finished; wait for it, or cancel it", reason=NOTHING_TO_UNDO)
     if not (completed := [each for each in swap.members if each.is_completed]):
-        raise InvalidSpec(f"{first} was not completed, so it has kept no volume", reason=NOTHING_TO_UNDO)
+        raise InvalidSpec(f"{first} was not completed, so it has retained no volume", reason=NOTHING_TO_UNDO)
     if len(swap.members) < swap.size:
         raise InvalidSpec(
-            f"only {len(swap.members)} of the {swap.size} VolumeRestores of the set of {first} still exist. To take back"
-            " a part of a set, write VolumeRestores with source.undoRef (docs/rollback.md)",
+            f"only {len(swap.members)} of the {swap.size} VolumeRestores of the set of {first} still exist. To undo"
+            " part of a set, write VolumeRestores with source.undoRef (docs/rollback.md)",
             reason="SetNotWhole",
         )
     return completed
@@ -117,5 +117,5 @@ def _add(found: Undo, members: Iterable[ClaimRestore]) -> None:
 
 def _checked(found: Undo) -> Undo:
     if not found.restores and not found.already:
-        raise InvalidSpec(f"no volume was kept: {'; '.join(found.notes)}", reason=NOTHING_TO_UNDO)
+        raise InvalidSpec(f"no volume was retained: {'; '.join(found.notes)}", reason=NOTHING_TO_UNDO)
     return found

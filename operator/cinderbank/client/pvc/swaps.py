@@ -181,8 +181,8 @@ class History:
         if others := [it for claim in claims if (it := self.at_work(claim)) and not (own and it in own.members)]:
             namespace = others[0].view.metadata.namespace
             raise InvalidSpec(
-                f"another restore is at work on {', '.join(each.claim for each in others)}. Wait for it, or end it:"
-                f" `cinderbank cancel {' '.join(each.title for each in others)} -n {namespace}`",
+                f"another restore is in progress for {', '.join(each.claim for each in others)}. Wait for it, or"
+                f" cancel it: `cinderbank cancel {' '.join(each.title for each in others)} -n {namespace}`",
                 reason="ClaimTaken",
             )
 
@@ -229,11 +229,13 @@ def repeated(history: History, names: Collection[str], fields: Sequence[tuple[st
     for swap in (each for each in history.swaps if any(it.name in names for it in each.members)):
         first = swap.members[0].title
         if not swap.has_ended:
-            raise InvalidSpec(f"the set of {first} is repeated as a whole, and has not ended yet; try again later")
+            raise InvalidSpec(
+                f"the set of {first} can only be retried as a whole, and has not finished yet; try again later"
+            )
         if len(swap.members) < swap.size:
             raise InvalidSpec(
-                f"the set of {first} has only {len(swap.members)} of its {swap.size} VolumeRestores; run the `cinderbank"
-                " restore` command again instead"
+                f"the set of {first} has only {len(swap.members)} of its {swap.size} VolumeRestores; run the"
+                " `cinderbank rollback` command again instead"
             )
         specs = {
             it.claim: with_fields(

@@ -51,10 +51,12 @@ def of_one_run(newest: Sequence[Planned], planner: Planner) -> list[Planned]:
         if stuck := next((each for each in earlier if each.problem), None):
             assert stuck.problem is not None
             is_end = stuck.problem.reason == "NoBackupFits"
-            raise _no_common_run(newest, "" if is_end else f"claim {stuck.label}: {stuck.problem.message}")
+            raise _no_common_run(newest, "" if is_end else f"PVC {stuck.label}: {stuck.problem.message}")
         for each in earlier:
             last[each.label] = seen[each.label].setdefault(run_of(each), each)
-    raise _no_common_run(newest, f"it ended at {_shown(min(map(_taken_at, last.values())))}; --as-of begins earlier")
+    raise _no_common_run(
+        newest, f"it stopped at {_shown(min(map(_taken_at, last.values())))}; use --as-of to search older backups"
+    )
 
 
 def in_same_run(chosen: Sequence[Planned], others: Iterable[Planned], planner: Planner) -> list[Planned]:
@@ -69,7 +71,12 @@ def in_same_run(chosen: Sequence[Planned], others: Iterable[Planned], planner: P
 def apart(plans: Sequence[Planned]) -> list[Warned]:
     """Warns unless these snapshots were taken by one run, at about one time."""
     if len({run_of(each) for each in plans}) > 1:
-        return [Warned(RUNS_DIFFER, f"the backups are of different runs, and may not fit together: {_runs(plans)}")]
+        return [
+            Warned(
+                RUNS_DIFFER,
+                f"the backups are from different runs, and may not be consistent with each other: {_runs(plans)}",
+            )
+        ]
     if plans and (spread := max(map(_taken_at, plans)) - min(map(_taken_at, plans))) > SAME_RUN:
         return [Warned("SnapshotsApart", f"the snapshots of this run are {spread.total_seconds():.0f} seconds apart")]
     return []
@@ -79,8 +86,8 @@ def _passing_over(newest: Planned, chosen: Planned) -> Planned:
     if newest is chosen:
         return chosen
     message = (
-        f"the newer backup {newest.resolved.backup_id}, of {_shown(_taken_at(newest))}, is passed over: its run has no"
-        " usable backup of every claim. --mixed-runs takes it"
+        f"the newer backup {newest.resolved.backup_id}, of {_shown(_taken_at(newest))}, is skipped: its run has no"
+        " usable backup of every PVC. --mixed-runs selects it"
     )
     return chosen.noting([Warned(PASSED_OVER, message)])
 
@@ -88,8 +95,8 @@ def _passing_over(newest: Planned, chosen: Planned) -> Planned:
 def _no_common_run(newest: Sequence[Planned], cut_short: str) -> InvalidSpec:
     search = f" The search was not complete ({cut_short})." if cut_short else ""
     return InvalidSpec(
-        f"no run has a usable backup of every claim. Their newest backups: {_runs(newest)}.{search} Add --mixed-runs to"
-        " take these, although their data may not fit together; or name fewer claims with --claim",
+        f"no run has a usable backup of every PVC. Their newest backups: {_runs(newest)}.{search} Add --mixed-runs to"
+        " use these, although their data may not be consistent; or name fewer PVCs with --pvc",
         reason="NoCommonRun",
     )
 

@@ -180,14 +180,13 @@ def volumes_in(cluster: Cluster, bank: Raw, site: str | None) -> list[tuple[str,
     name, catalog = bank["metadata"]["name"], or_empty(BackupBank(bank).status.catalog, CatalogStatus)
     if not catalog.last_sync_time or catalog.pending or catalog.reason:
         raise InvalidSpec(
-            f"the catalogue of {title(bank)} is not complete yet; `cinderbank describe {title(bank)}` shows its state."
+            f"the catalog of {title(bank)} is not complete yet; `cinderbank describe {title(bank)}` shows its state."
             " Try again later, or name the volumes"
         )
     if lacks_volumes(catalog):
         raise InvalidSpec(
-            f"the catalogue of {title(bank)} leaves out {catalog.left_out} backups, so it may lack volumes. Run"
-            f" `cinderbank init --bank {name} --set catalog.everyVolume=true --set catalog.maxEntries=10000`, or name"
-            " the volumes"
+            f"the catalog of {title(bank)} omits {catalog.left_out} backups, so it may lack volumes. Run `cinderbank"
+            f" init --bank {name} --set catalog.everyVolume=true --set catalog.maxEntries=10000`, or name the volumes"
         )
     points = (RecoveryPoint(raw).spec for raw in cluster.all(RECOVERY_POINT))
     found = {(each.site, each.volume_id) for each in points if each.bank_ref.name == name}
@@ -200,7 +199,7 @@ def volumes_in(cluster: Cluster, bank: Raw, site: str | None) -> list[tuple[str,
         raise InvalidSpec(
             f"the catalog of {title(bank)} has no backups{f' of site {site}' if site else ''}; it has backups of:"
             f" {', '.join(sites) or 'none'}. It may lack those made after {catalog.last_sync_time:%Y-%m-%dT%H:%M:%SZ};"
-            f" `cinderbank bank ls --bank {name}` reads the bank itself"
+            f" `cinderbank bank list --bank {name}` reads the bank itself"
         )
     if not site and len(sites) > 1:
         raise InvalidSpec(f"choose a site with --site; {title(bank)} has backups of: {', '.join(sites)}")

@@ -49,11 +49,11 @@ def _are_apart(unit: Sequence[Child], children: Iterable[Child]) -> bool:
 def _warning(policy: str, unit: Sequence[Child], children: Sequence[Child]) -> Warned:
     volumes, oldest = {each.volume_id for each in unit}, min(unit, key=lambda each: each.run_at)
     message = (
-        f"policy {policy} backs these volumes up together, but their backups are of different runs, so their data may"
-        f" not fit together: that of volume {oldest.volume_id} is the oldest"
+        f"policy {policy} backs these volumes up together, but their backups are from different runs, so their data"
+        f" may not be consistent: the backup of volume {oldest.volume_id} is the oldest"
     )
     for group in complete_groups((each for each in children if each.run_at <= oldest.run_at), {}):
         if group.kind in BOUND and volumes <= {each.volume_id for each in group.members}:
             last = max(each.point_at for each in group.members)
-            return Warned(RUNS_DIFFER, f"{message}. For the last complete run, give --as-of {last.isoformat()}")
+            return Warned(RUNS_DIFFER, f"{message}. For the last complete run, use --as-of {last.isoformat()}")
     return Warned(RUNS_DIFFER, message)

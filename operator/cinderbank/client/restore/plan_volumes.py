@@ -96,8 +96,8 @@ class ServerPlanner:
             if taken > found.snapshot_at and resolved.backup_id not in self._known:
                 message = (
                     f"the newer backup {resolved.backup_id} of volume {found.members[0].volume_id}, of"
-                    f" {taken.isoformat()}, is passed over: the catalogue does not have it. Wait for its next sync, or"
-                    " use a bank file"
+                    f" {taken.isoformat()}, is skipped: the catalog does not have it. Wait for its next sync, or use a"
+                    " bank configuration file"
                 )
                 more.append(Warned(PASSED_OVER, message))
             self._sets[number] = replace(found, of_choice=(*more, *found.of_choice))

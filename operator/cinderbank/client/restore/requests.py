@@ -64,4 +64,4 @@ class AllPvcsRequest(ReserveRequest):
 def require_one_volume(labels: Collection[str], arguments: RestoreRequest) -> None:
     """Raises InvalidSpec if an option names the one new volume, and there are several."""
     if len(labels) > 1 and (arguments.name or arguments.to_claim):
-        raise InvalidSpec(f"--name and --to-claim are for one volume, and this restores {len(labels)}")
+        raise InvalidSpec(f"--name and --to-pvc are for one volume, but this command restores {len(labels)}")

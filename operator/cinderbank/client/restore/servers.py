@@ -80,7 +80,7 @@ class ServerSet:
         if len(self.members) > 1 and any(each.tags.get(TOGETHER_TAG) != "true" for each in self.members):
             yield "its snapshots were not taken together; compare their times"
         if any(each.tags.get(CONSISTENT_TAG) == "false" for each in self.members):
-            yield "a hook failed, so its applications may find their data as after a power failure"
+            yield "a hook failed, so the data may only be crash-consistent"
 
 
 def choose(
@@ -110,7 +110,7 @@ def choose(
         others = ", ".join(sorted({each.server.name for each in sets})[:20]) or "none"
         raise SourceGone(
             _single_backups(name, among, wanted)
-            or f"no backup of a server {name!r} matches; servers with one that does: {others}"
+            or f"no backup of a server {name!r} matches; servers with a matching backup: {others}"
         )
     sets.sort(key=lambda each: each.snapshot_at, reverse=True)
     of: dict[tuple[str, str], list[ServerSet]] = defaultdict(list)
@@ -165,7 +165,7 @@ def _single_backups(name: str, among: Iterable[Point], wanted: BackupSelector) -
     if not shown:
         return ""
     return (
-        f"server {name!r} has no set, as its volumes were backed up one by one. Their newest backups are"
+        f"server {name!r} has no set, because its volumes were backed up one by one. Their newest backups are"
         f" {', '.join(shown)}; give these ids instead of --server"
     )
 
@@ -191,7 +191,7 @@ def _successors(holder: name_resolution.Holder, others: Iterable[Sequence[Server
         other = _holder(own)
         if name_resolution.have_diverged(other, holder):
             text = divergence.described(name_resolution.joined((holder, other)), "server")
-            yield Warned(selector.DIVERGED, f"server {own[0].server.name!r} continues the same data. {text}")
+            yield Warned(selector.DIVERGED, f"server {own[0].server.name!r} has diverged from the same data. {text}")
         elif name_resolution.succeeds(other, holder):
             yield Warned(
                 selector.VOLUME_SUPERSEDED,

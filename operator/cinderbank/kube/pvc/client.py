@@ -228,7 +228,7 @@ class KubeClaims:
 
     def _change(self, volume: PersistentVolumeFacts, spec: Mapping[str, Any], **metadata: Any) -> None:
         if volume.claim_namespace != self._namespace:
-            raise BrokenInvariant(f"PersistentVolume {volume.name} is not of this namespace")
+            raise BrokenInvariant(f"PersistentVolume {volume.name} does not belong to this namespace")
         patch = {"metadata": {"resourceVersion": volume.version, **metadata}, "spec": spec}
         with _replacing():
             self._api.merge_patch(persistent_volume_path(volume.name), patch)
@@ -443,8 +443,9 @@ def _replacing() -> Iterator[None]:
         yield
     except Forbidden as error:
         raise Forbidden(
-            "the operator may not replace the volume of a claim: a cluster administrator can set the chart's value"
-            f" replaceClaims=true, or without Helm apply deploy/replace-claims.yaml of this release ({error.message})",
+            "the operator lacks permission to replace the volume of a PVC: a cluster administrator can set the chart's"
+            " value replaceClaims=true, or without Helm apply deploy/replace-claims.yaml of this release"
+            f" ({error.message})",
             reason=REPLACE_FORBIDDEN,
             status_code=error.status_code,
         ) from error
@@ -458,8 +459,8 @@ def _rights(kind: str) -> Iterator[None]:
         yield
     except Forbidden as error:
         raise Forbidden(
-            f"the operator has no right to do this with {kind}: a cluster administrator can set the chart's value"
-            f" persistentVolumes=true, or without Helm apply deploy/persistent-volumes.yaml ({error.message})",
+            f"the operator lacks permission for this operation on {kind}: a cluster administrator can set the chart's"
+            f" value persistentVolumes=true, or without Helm apply deploy/persistent-volumes.yaml ({error.message})",
             reason="PersistentVolumesForbidden",
             status_code=error.status_code,
         ) from error

@@ -55,12 +55,12 @@ class ClaimWatch(ListWatch):
             case None | SourceGone():
                 return AGAIN_SECONDS
             case Forbidden():
-                log.debug("claims are not watched, but listed from time to time: %s", error.message)
+                log.debug("PVCs are not watched, but listed periodically: %s", error.message)
             case CinderbankError():
-                log.debug("the watch of claims starts again: %s", error.message)
+                log.debug("restarting the PVC watch: %s", error.message)
                 return FAILED_SECONDS
             case _:
-                log.error("the watch of claims starts again", exc_info=error)
+                log.error("restarting the PVC watch", exc_info=error)
         self._version = BEGINNING
         return REFUSED_SECONDS
 

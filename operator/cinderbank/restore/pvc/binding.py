@@ -189,9 +189,9 @@ def _would_be_formatted(o: RestoreObserved, asked: ClaimRequest, plan: ClaimedVo
     ):
         return None
     return InvalidSpec(
-        f'PersistentVolumeClaim "{plan.name}" exists with volumeMode Filesystem, but the backed-up '
-        "one was Block: the first mount could format the restored volume. Delete the claim, or set "
-        "spec.target.persistentVolumeClaim.volumeMode to Filesystem if the volume has a file system",
+        f'PersistentVolumeClaim "{plan.name}" exists with volumeMode Filesystem, but the backed-up one was Block: the'
+        " first mount could format the restored volume. Delete the PVC, or set"
+        " spec.target.persistentVolumeClaim.volumeMode to Filesystem if the volume has a file system",
         reason="ClaimIncompatible",
     )
 
@@ -275,8 +275,8 @@ def claim_warnings(o: RestoreObserved, plan: ClaimedVolume | None) -> Iterator[W
     if defaults:
         yield Warned(
             "ClaimNotRecorded",
-            f"the backup does not record the claim's {', '.join(defaults)}. Unless that is right, set it in "
-            "spec.target.persistentVolumeClaim (--set target.persistentVolumeClaim.FIELD=VALUE)",
+            f"the backup does not record the PVC's {', '.join(defaults)}. Unless that is correct, set it in"
+            " spec.target.persistentVolumeClaim (--set target.persistentVolumeClaim.FIELD=VALUE)",
         )
     if asked.mode is ClaimMode.RESERVE:
         lacks = []  # the claim comes from its manifest
@@ -285,13 +285,13 @@ def claim_warnings(o: RestoreObserved, plan: ClaimedVolume | None) -> Iterator[W
     elif recorded is not None and recorded.metadata is not None and plan.metadata is not None:
         lacks = list(_lacks(recorded.metadata, plan.metadata, o.claim))
     elif o.claim is None and (recorded is not None or was_claimed):
-        lacks = ["labels, as the backup has none"]
+        lacks = ["labels, because the backup has none"]
     else:
         lacks = []
     if lacks:
         yield Warned(
             "ClaimLabelsNotRestored",
-            f'claim "{plan.name}" does not get {"; nor ".join(lacks)}. If a policy is to select it, check its labels',
+            f'PVC "{plan.name}" does not get {"; nor ".join(lacks)}. If a policy should select it, check its labels',
         )
 
 
@@ -300,7 +300,7 @@ def _lacks(had: ClaimMetadata, planned: ClaimMetadata, existing: ClaimFacts | No
     keys = {key for key, _ in had.labels.items() - has.labels.items()} | had.annotations.keys() - has.annotations.keys()
     if keys:
         why = "it exists and is not changed" if existing else "the tool that owns the original could prune a copy"
-        yield f"{', '.join(sorted(keys)[:MOST_NAMED])}{', ...' * (len(keys) > MOST_NAMED)}, as {why}"
+        yield f"{', '.join(sorted(keys)[:MOST_NAMED])}{', ...' * (len(keys) > MOST_NAMED)}, because {why}"
     if had.left_out:
         yield f"labels or annotations that were too large or invalid ({', '.join(had.left_out)})"
 
@@ -324,7 +324,9 @@ def claim_stage(o: RestoreObserved, volume: VolumeFacts) -> Step | None:
         return first or CreateClaim(NewClaim(plan, volume.size_gib, o.identity.uid))
     if claim.phase == "Bound" and is_bound(claim, persistent):
         return None
-    message = f"PersistentVolumeClaim {claim.name} is {claim.phase}; Kubernetes binds it to {persistent.name}"
+    message = (
+        f"PersistentVolumeClaim {claim.name} is {claim.phase}; waiting for Kubernetes to bind it to {persistent.name}"
+    )
     age = age_seconds(o, intents.CLAIM) or age_seconds(o, intents.PERSISTENT_VOLUME)
     return Wait(poll_seconds(age), "BindingClaim", message)
 
@@ -371,8 +373,8 @@ def _misfit(claim: ClaimFacts, plan: ClaimedVolume, size_gib: int) -> Cinderbank
         return Conflict(f"{what} is being deleted; waiting until it is gone", reason="ClaimDeleting")
     if claim.volume_name not in ("", plan.persistent_volume):
         return InvalidSpec(
-            f'{what} already has the volume "{claim.volume_name}", and a restore does not replace it '
-            "unasked; use --replace (the mode Replace), or set another name in spec.target.persistentVolumeClaim.name",
+            f'{what} already has the volume "{claim.volume_name}", and a restore does not replace it by default; use'
+            " `cinderbank rollback` (the mode Replace), or set another name in spec.target.persistentVolumeClaim.name",
             reason="ClaimBound",
         )
     more = ["it has a selector or a data source"] * claim.wants_other_data
@@ -389,8 +391,8 @@ def _not_ours(
         return name_taken(found.name)
     if found.deleting or found.phase in ("Released", "Failed"):
         return ResourceFailed(
-            f"PersistentVolume {found.name} is {'being deleted' if found.deleting else found.phase}: "
-            "someone deleted it or its claim before the restore was completed",
+            f"PersistentVolume {found.name} is {'being deleted' if found.deleting else found.phase}: someone deleted"
+            " it or its PVC before the restore was completed",
             reason="ClaimLost",
         )
     return None
@@ -418,7 +420,7 @@ def claim_cleanup(o: RestoreObserved) -> Step | None:
         return _delete(o, DeleteClaim(claim.uid, name=claim.name), claim.deleting, "once no Pod uses it")
     if persistent is not None:
         delete = DeletePersistentVolume(persistent.uid, name=persistent.name)
-        return _delete(o, delete, persistent.deleting, "once its claim is deleted")
+        return _delete(o, delete, persistent.deleting, "once its PVC is deleted")
     return None
 
 
@@ -439,14 +441,15 @@ def claim_kept(o: RestoreObserved) -> Wait | None:
         return None
     if persistent.kept_by:
         message = (
-            f"another VolumeRestore keeps PersistentVolume {persistent.name} as the way back of a swap, so the volume is"
-            " not deleted. Delete that PersistentVolume, or set spec.onDelete to Detach to delete only the VolumeRestore"
+            f"another VolumeRestore retains PersistentVolume {persistent.name} so that its rollback can be undone, so"
+            " the volume is not deleted. Delete that PersistentVolume, or set spec.onDelete to Detach to delete only"
+            " the VolumeRestore"
         )
         return Wait(HELD_BEAT_SECONDS, HELD, message)
     who = ""
     if persistent.claim_name and not persistent.names_claim(o.identity.namespace, asked.name):
         # The name of a PVC in another namespace must not be shown.
-        who = f"a claim other than {asked.name} has, or had, PersistentVolume {persistent.name}"
+        who = f"a PVC other than {asked.name} has, or had, PersistentVolume {persistent.name}"
     elif claim is not None and our_claim is None and _wants(claim, persistent):
         who = f"PersistentVolumeClaim {claim.name} has the restored volume and does not belong to this restore"
     if not who:
@@ -454,8 +457,8 @@ def claim_kept(o: RestoreObserved) -> Wait | None:
     return Wait(
         HELD_BEAT_SECONDS,
         HELD,
-        f"{who}, so the volume is not deleted. Delete that claim and then the PersistentVolume, or set "
-        "spec.onDelete to Detach to delete only the VolumeRestore",
+        f"{who}, so the volume is not deleted. Delete that PVC and then the PersistentVolume, or set spec.onDelete to"
+        " Detach to delete only the VolumeRestore",
     )
 
 

@@ -114,7 +114,7 @@ def _sharing(o: RestoreObserved, placement: Placement, claim: ClaimedVolume) -> 
         return
     of_type = _type_named(o, placement.volume_type)
     if "ReadWriteMany" in shared and claim.volume_mode is VolumeMode.FILESYSTEM:
-        why = "a file system that two nodes write is destroyed. Use ReadWriteOnce, or the volumeMode Block"
+        why = "a file system is corrupted if two nodes write to it. Use ReadWriteOnce, or the volumeMode Block"
     elif of_type is None or not of_type.multiattach:
         able = [each.name for each in (o.offered.volume_types if o.offered else ()) if each.multiattach]
         what = f'volume type "{of_type.name}"' if of_type else "the cloud's default volume type"
@@ -125,7 +125,7 @@ def _sharing(o: RestoreObserved, placement: Placement, claim: ClaimedVolume) -> 
         )
     else:
         return
-    yield Warned("AccessModeUnsupported", f'claim "{claim.name}" has the access mode {shared[0]}, but {why}')
+    yield Warned("AccessModeUnsupported", f'PVC "{claim.name}" has the access mode {shared[0]}, but {why}')
 
 
 def _secrets(o: RestoreObserved, claim: ClaimedVolume) -> Iterator[Warned]:
@@ -135,18 +135,18 @@ def _secrets(o: RestoreObserved, claim: ClaimedVolume) -> Iterator[Warned]:
     what = f"StorageClass {claim.storage_class}"
     if around.is_class_hidden:
         message = (
-            f"the operator may not read {what}, {lacks}; upgrade with the chart's value persistentVolumes=true, or"
-            " without Helm apply deploy/persistent-volumes.yaml of this release"
+            f"the operator lacks permission to read {what}, {lacks}; upgrade with the chart's value"
+            " persistentVolumes=true, or without Helm apply deploy/persistent-volumes.yaml of this release"
         )
         yield Warned("StorageClassNotUsed", message)
     elif around.storage_class is None:
         message = (
-            f"this cluster has no {what} of the Cinder CSI driver, {lacks}, and the claim cannot grow. Create it, or"
-            " name another in spec.mappings.storageClass (--map-class)"
+            f"this cluster has no {what} of the Cinder CSI driver, {lacks}, and the PVC cannot be expanded. Create it,"
+            " or name another in spec.mappings.storageClass (--map-class)"
         )
         yield Warned("StorageClassNotUsed", message)
     elif lost := sorted(around.storage_class.options.secrets.keys() - _options(o, claim).secrets.keys()):
-        message = f"{what} gives no valid name for the Secret of {', '.join(lost)}; the claim may lack an annotation"
+        message = f"{what} gives no valid name for the Secret of {', '.join(lost)}; the PVC may lack an annotation"
         yield Warned("StorageClassNotUsed", message)
 
 

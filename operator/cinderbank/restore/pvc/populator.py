@@ -120,7 +120,7 @@ def decide(o: Observed) -> Decision:
     if filler is None:
         return _obstacle(o) or Decision(WATCHED_SECONDS, creates=True)
     if not filler.is_ours:
-        message = f"VolumeRestore {filler.name} has the name that the restore of this claim needs; delete it"
+        message = f"VolumeRestore {filler.name} has the name that the restore of this PVC needs; delete it"
         return Decision(UNWATCHED_SECONDS, (Note("ChildNameTaken", message),))
     if filler.is_deleting:
         return Decision(UNWATCHED_SECONDS if filler.problem else DELETING_SECONDS, _trouble(filler))
@@ -136,7 +136,7 @@ def _settled(claim: Claim, filler: Filler) -> Decision:
     if claim.volume_name == filler.persistent_volume:
         if filler.outcome != Phase.COMPLETED:
             return Decision(None if filler.ended_at else WATCHED_SECONDS, _trouble(filler))
-        message = f"VolumeRestore {filler.name} has given the claim {filler.content}"
+        message = f"VolumeRestore {filler.name} has populated the PVC with {filler.content}"
         return Decision(None, (*_warnings(filler), Note("Filled", message, is_warning=False)))
     if filler.outcome == Phase.COMPLETED or filler.is_deleting:
         return Decision(None)
@@ -147,20 +147,20 @@ def _obstacle(o: Observed) -> Decision | None:
     claim, provisioning = o.claim, o.provisioning
     if claim.other_namespace:
         message = (
-            f'spec.dataSourceRef.namespace is "{claim.other_namespace}", but only a policy of its own namespace fills'
-            " a claim. Create the claim again without that field"
+            f'spec.dataSourceRef.namespace is "{claim.other_namespace}", but only a policy in the same namespace can'
+            " populate a PVC. Create the PVC again without that field"
         )
         return Decision(WATCHED_SECONDS, (Note("PolicyOfOtherNamespace", message),))
     if o.others:
-        message = f"VolumeRestore {o.others[0]} restores into this claim, so the policy does not"
+        message = f"VolumeRestore {o.others[0]} restores into this PVC, so the policy does not"
         return Decision(UNWATCHED_SECONDS, (Note("WaitingForRestore", message, is_warning=False),))
     if provisioning is None:
-        message = f'StorageClass "{claim.storage_class}" does not exist; the claim is filled once it does'
+        message = f'StorageClass "{claim.storage_class}" does not exist; the PVC is populated once it does'
         return Decision(UNWATCHED_SECONDS, (Note("WaitingForStorageClass", message),))
     if provisioning.provisioner not in ("", CSI_DRIVER):
         message = (
-            f'StorageClass "{claim.storage_class}" has the provisioner {provisioning.provisioner}, so the claim is not'
-            f" filled. Create it again with a class of {CSI_DRIVER}"
+            f'StorageClass "{claim.storage_class}" has the provisioner {provisioning.provisioner}, so the PVC is not'
+            f" populated. Create it again with a class of {CSI_DRIVER}"
         )
         return Decision(WATCHED_SECONDS, (Note("ClaimNotCinder", message),))
     if o.asked is None:
@@ -175,18 +175,18 @@ def _after_failure(o: Observed, filler: Filler, ended_at: datetime, *, is_outdat
         return Decision(DELETING_SECONDS, deletes=True)
     at_once = f"when spec.restore of the policy changes, or you delete VolumeRestore {filler.name}"
     if filler.outcome == Phase.CANCELED:
-        return Decision(WATCHED_SECONDS, _trouble(filler, f"It is tried again {at_once}"))
+        return Decision(WATCHED_SECONDS, _trouble(filler, f"The restore is retried {at_once}"))
     if o.asked is None:
         return Decision(WATCHED_SECONDS, (*_trouble(filler), _no_policy(o.claim)))
     next_at = ended_at + timedelta(seconds=RETRY.seconds(filler.attempt))
-    notes = _trouble(filler, f"It is tried again at {next_at:%Y-%m-%dT%H:%M:%SZ}, or {at_once}")
+    notes = _trouble(filler, f"The restore is retried at {next_at:%Y-%m-%dT%H:%M:%SZ}, or {at_once}")
     if o.now < next_at:
         return Decision(min((next_at - o.now).total_seconds(), WATCHED_SECONDS), notes)
     return Decision(DELETING_SECONDS, notes, deletes=True, next_attempt=filler.attempt + 1)
 
 
 def _no_policy(claim: Claim) -> Note:
-    message = f'this namespace has no VolumeBackupPolicy "{claim.policy}"; the claim is filled once it has'
+    message = f'this namespace has no VolumeBackupPolicy "{claim.policy}"; the PVC is populated once the policy exists'
     return Note("WaitingForPolicy", message)
 
 

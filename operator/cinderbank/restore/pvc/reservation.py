@@ -22,7 +22,7 @@ def refuse_taken(o: RestoreObserved) -> BackOff | None:
     if rival is None:
         return None
     if rival.outcome or has_reached(rival, SwapStage.COMMITTED):
-        return BackOff(Conflict(f"waiting until VolumeRestore {rival.name} of the same claim has ended"))
+        return BackOff(Conflict(f"waiting until VolumeRestore {rival.name} of the same PVC has finished"))
     raise InvalidSpec(_taken_by(rival), reason="ClaimTaken")
 
 
@@ -39,7 +39,7 @@ def _rival(o: RestoreObserved) -> Peer | None:
 
 def _taken_by(rival: Peer) -> str:
     return (
-        f'VolumeRestore {rival.name} already restores into the claim "{rival.claim}". Wait for it, or end it with'
+        f'VolumeRestore {rival.name} already restores into the PVC "{rival.claim}". Wait for it, or cancel it with'
         f" `cinderbank cancel restore/{rival.name}` in this namespace"
     )
 
@@ -55,7 +55,7 @@ def refuse_changed(o: RestoreObserved) -> None:
         said = f'has the volume "{has}"' if has else "has no volume" if claim else "does not exist"
         raise InvalidSpec(
             f'{what} {said}, but spec.target.persistentVolumeClaim.oldVolume is "{asked.old_volume}". Nothing was'
-            " replaced. If you mean its present volume, name that in a new VolumeRestore",
+            " replaced. If you mean its current volume, name that in a new VolumeRestore",
             reason="ClaimChanged",
         )
     if claim is None or not has:
@@ -63,13 +63,13 @@ def refuse_changed(o: RestoreObserved) -> None:
     if old is None or not is_bound(claim, old) or old.deleting:
         problem = f'its PersistentVolume "{has}" is being deleted, is gone, or is not bound to it'
     elif old.driver != CSI_DRIVER:
-        problem = f"its volume is not of the driver {CSI_DRIVER}"
+        problem = f"its volume does not use the driver {CSI_DRIVER}"
     elif claim.is_ephemeral:
         problem = "it is deleted with its Pod"
     else:
         return
     raise InvalidSpec(
-        f"the volume of {what} cannot be kept: {problem}. Restore into a claim of another name",
+        f"the volume of {what} cannot be retained: {problem}. Restore into a PVC with another name",
         reason="ClaimIncompatible",
     )
 
@@ -82,11 +82,11 @@ def swap_warnings(o: RestoreObserved) -> Iterator[Warned]:
     if o.request.mode is ClaimMode.REPLACE and o.claim and o.claim.names_volume and not o.claim.restore_uid:
         yield Warned(
             "ClaimNamesVolume",
-            f'the claim "{o.claim.name}" was created with spec.volumeName. Remove that from its manifest first: the field'
-            " is immutable, so the manifest could not be applied after the swap",
+            f'the PVC "{o.claim.name}" was created with spec.volumeName. Remove that from its manifest first: the'
+            " field is immutable, so the manifest could not be applied after the rollback",
         )
     if alone := [each.name for each in o.pods if not each.has_controller]:
-        yield Warned("PodNotRecreated", f"nothing creates these Pods again when they are deleted: {some_of(alone)}")
+        yield Warned("PodNotRecreated", f"no controller recreates these Pods when they are deleted: {some_of(alone)}")
 
 
 def reserve_stage(o: RestoreObserved, volume: VolumeFacts | None) -> Step:
@@ -115,6 +115,6 @@ def keep_old(o: RestoreObserved) -> KeepVolume | None:
 def has_other_volume(claim: ClaimFacts) -> str:
     return (
         f'PersistentVolumeClaim "{claim.name}" has the volume "{claim.volume_name}", which is not the restored one and'
-        f" may be empty. To swap them and keep both, cancel this restore and run `cinderbank restore --claim"
-        f" {claim.name} --replace`"
+        " may be empty. To replace it and keep both volumes, cancel this restore and run `cinderbank rollback --pvc"
+        f" {claim.name}`"
     )

@@ -87,7 +87,7 @@ def _wait_for_claim(o: RestoreObserved, swap: Swap) -> Step | None:
     _require_reserved(o)
     name = known(o.memory.claim).name
     seconds = min(max((o.now - swap.at).total_seconds() / 20, 0.5), LONGEST_CLAIM_POLL_SECONDS)
-    waiting = Wait(seconds, "WaitingForClaim", f'the volume is reserved; a claim named "{name}" will get it')
+    waiting = Wait(seconds, "WaitingForClaim", f'the volume is reserved; a PVC named "{name}" will get it')
     problem = _problem_of_claim(o)
     return give_all_back(o) or (BackOff(problem) if problem else waiting)
 
@@ -114,7 +114,7 @@ def _reserved(o: RestoreObserved, swap: Swap) -> Step | None:
         # The transfer may have taken hours, and a finalizer often goes within minutes.
         if o.memory.delay is None or o.memory.delay.held_seconds < PATIENCE_SECONDS:
             return Wait(CHECK_SECONDS, SWAP_BLOCKED, found.message)
-        raise InvalidSpec(f"nothing was replaced, as {found.message}", reason=found.reason)
+        raise InvalidSpec(f"nothing was replaced, because {found.message}", reason=found.reason)
     is_old = o.claim is not None and swap.old_volume and o.claim.volume_name == swap.old_volume
     return _advance(o, swap, SwapStage.COMMITTED, o.claim if is_old else None)
 
@@ -184,7 +184,7 @@ def _stopped(o: RestoreObserved, swap: Swap) -> Step:
     step = _reserve_again(o) or _reopen(o) or (BackOff(problem) if problem else None)
     if isinstance(step, BackOff) and is_abandoned(o) and swap.decision is Decision.CONFIRMED:
         # Not after a failed request: without the reserved volume the next claim would get an empty one.
-        message = f'canceled, as the claim "{known(o.memory.claim).name}" could not get the new volume{kept_note(o)}'
+        message = f'canceled, because the PVC "{known(o.memory.claim).name}" could not get the new volume{kept_note(o)}'
         return Conclude(Outcome(Phase.CANCELED, "Canceled", message, o.now))
     if step:
         return step
@@ -195,7 +195,7 @@ def _stopped(o: RestoreObserved, swap: Swap) -> Step:
     return Wait(
         stage_poll_seconds(o, swap),
         "BindingClaim",
-        f'Kubernetes binds the claim "{plan.name}" to {plan.persistent_volume}',
+        f'waiting for Kubernetes to bind the PVC "{plan.name}" to {plan.persistent_volume}',
     )
 
 
@@ -227,7 +227,7 @@ def _require_reserved(o: RestoreObserved) -> None:
 
 def _require_whole(o: RestoreObserved) -> None:
     if _new_volume(o) is None:
-        raise ResourceFailed("the volume for the claim was deleted in Cinder, or has failed", reason="VolumeFailed")
+        raise ResourceFailed("the volume for the PVC was deleted in Cinder, or has failed", reason="VolumeFailed")
 
 
 def _misfit(o: RestoreObserved) -> InvalidSpec | None:
@@ -236,8 +236,8 @@ def _misfit(o: RestoreObserved) -> InvalidSpec | None:
         return None
     if wrong := mismatches(o.claim, known(o.memory.claim), known(o.persistent_volume).size_gib):
         return InvalidSpec(
-            f'nothing was replaced, as PersistentVolumeClaim "{o.claim.name}" does not fit the new volume:'
-            f" {'; '.join(wrong)}. Begin a new restore",
+            f'nothing was replaced, because PersistentVolumeClaim "{o.claim.name}" does not match the new volume:'
+            f" {'; '.join(wrong)}. Start a new restore",
             reason="ClaimIncompatible",
         )
     return None
@@ -262,7 +262,7 @@ def _reserve_again(o: RestoreObserved) -> Step | None:
 
 
 def _broken(o: RestoreObserved) -> BackOff:
-    message = f"PersistentVolume {o.new_volume_name} or its volume was deleted or changed during the swap"
+    message = f"PersistentVolume {o.new_volume_name} or its volume was deleted or changed during the rollback"
     return BackOff(Unavailable(message, reason="SwapBroken"))
 
 
@@ -283,8 +283,8 @@ def _problem_of_claim(o: RestoreObserved) -> CinderbankError | None:
         return Unavailable(has_other_volume(claim), reason="ClaimHasOtherVolume")
     if wrong := mismatches(claim, plan, volume.size_gib):
         message = (
-            f'PersistentVolumeClaim "{claim.name}" cannot get the restored volume: {"; ".join(wrong)}. Create the'
-            " claim again with other values, or cancel this restore and begin another"
+            f'PersistentVolumeClaim "{claim.name}" cannot get the restored volume: {"; ".join(wrong)}. Create the PVC'
+            " again with other values, or cancel this restore and start another"
         )
         return Unavailable(message, reason="ClaimIncompatible")
     return None
@@ -299,18 +299,18 @@ def _complete(o: RestoreObserved) -> Step:
         return UnkeepVolume(volume)
     more = kept_note(o)
     if failed := [each.name for each in other_members(o) if each.outcome not in ("", Phase.COMPLETED)]:
-        more += f"; but these claims of its set were not swapped: {some_of(failed)}"
+        more += f"; but these PVCs of its set were not rolled back: {some_of(failed)}"
     if o.request.cancel and swap.decision:
-        more += "; it was too late to cancel, so use --undo to go back"
+        more += "; it was too late to cancel, so use `cinderbank rollback --undo` to revert it"
     if o.request.undoes is not None:
-        message = f'the claim "{name}" has its volume {volume.volume_handle} ({volume.name}) again{more}'
+        message = f'the PVC "{name}" has its volume {volume.volume_handle} ({volume.name}) again{more}'
         return Conclude(Outcome(Phase.COMPLETED, "Undone", message, o.now))
     if o.memory.is_empty:
-        message = f'the bank has no backup of the claim "{name}", so it has got the empty volume {volume.volume_handle}'
+        message = f'the bank has no backup of the PVC "{name}", so it was given the empty volume {volume.volume_handle}'
         return Conclude(Outcome(Phase.COMPLETED, "CreatedEmpty", message, o.now))
     reason = "Replaced" if o.request.mode is ClaimMode.REPLACE else "Restored"
     return Conclude(
-        restored_outcome(o, reason, f'the claim "{name}" has the restored volume {volume.volume_handle}{more}')
+        restored_outcome(o, reason, f'the PVC "{name}" has the restored volume {volume.volume_handle}{more}')
     )
 
 

@@ -45,7 +45,7 @@ def is_abandoned(o: RestoreObserved) -> bool:
 
 
 def kept_note(o: RestoreObserved) -> str:
-    return f"; its old volume is kept as PersistentVolume {o.old_volume.name}" if o.old_volume else ""
+    return f"; its old volume is retained as PersistentVolume {o.old_volume.name}" if o.old_volume else ""
 
 
 def stop_pods(o: RestoreObserved, swap: Swap) -> Step | None:
@@ -54,7 +54,7 @@ def stop_pods(o: RestoreObserved, swap: Swap) -> Step | None:
         return None
     if running := tuple(each for each in o.pods if not each.deleting):
         return StopPods(running)
-    message = f"waiting until these Pods have ended: {some_of([each.name for each in o.pods])}"
+    message = f"waiting until these Pods have terminated: {some_of([each.name for each in o.pods])}"
     return Wait(max(stage_poll_seconds(o, swap), 1.0), "StoppingPods", message)
 
 
@@ -64,7 +64,7 @@ def remove_claim(o: RestoreObserved, swap: Swap, claim: ClaimFacts) -> Step:
         return step
     if claim.is_held:
         return ReleaseClaim(claim)
-    message = f'the old claim "{claim.name}" still has the finalizers {", ".join(claim.finalizers)}'
+    message = f'the old PVC "{claim.name}" still has the finalizers {", ".join(claim.finalizers)}'
     return Wait(stage_poll_seconds(o, swap), "BindingClaim", message)
 
 

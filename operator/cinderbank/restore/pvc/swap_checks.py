@@ -77,7 +77,7 @@ def obstacle(o: RestoreObserved, plan: ClaimedVolume, size_gib: int) -> InvalidS
     for owner, template in checks.templates.items():
         if wrong := mismatches(template, plan, size_gib):
             return InvalidSpec(
-                f"the volumeClaimTemplate of StatefulSet {owner} does not fit the new volume of {what}:"
+                f"the volumeClaimTemplate of StatefulSet {owner} does not match the new volume of {what}:"
                 f" {'; '.join(wrong)}. {_template_remedy(o, template, size_gib)}",
                 reason="ClaimIncompatible",
             )
@@ -90,8 +90,8 @@ def missing_guard(o: RestoreObserved) -> InvalidSpec | None:
         return None
     return InvalidSpec(
         f"the ValidatingAdmissionPolicy {SWAP_GUARD} does not keep other controllers from creating the PVC"
-        f' "{known(o.memory.claim).name}". Unless you have lifted it, upgrade the chart with replaceClaims=true, or without'
-        " Helm apply deploy/replace-claims.yaml of this release",
+        f' "{known(o.memory.claim).name}". Unless you have disabled it on purpose, upgrade the chart with'
+        " replaceClaims=true, or without Helm apply deploy/replace-claims.yaml of this release",
         reason=REPLACE_FORBIDDEN,
     )
 
@@ -106,5 +106,5 @@ def _why_stuck(pod: PodFacts, now: datetime) -> str:
 def _template_remedy(o: RestoreObserved, template: ClaimFacts, size_gib: int) -> str:
     needed_gib = facts.size_gib(template.requested_bytes)
     if needed_gib > size_gib and o.request.undoes is None:
-        return f"Add --size-gib {needed_gib}, or grow the PVC first"
-    return "Delete the StatefulSet with --cascade=orphan, and create it again with a template that fits"
+        return f"Add --size-gib {needed_gib}, or expand the PVC first"
+    return "Delete the StatefulSet with --cascade=orphan, and create it again with a matching template"

@@ -55,7 +55,7 @@ def turns_back(o: RestoreObserved) -> bool:
 def _cause(o: RestoreObserved) -> str:
     if o.request.cancel:
         return "it was canceled"
-    leaving = (f"VolumeRestore {each.name} of its set does not go on" for each in other_members(o) if each.gives_up)
+    leaving = (f"VolumeRestore {each.name} of its set cannot continue" for each in other_members(o) if each.gives_up)
     return o.cloud_failure or next(leaving, "")
 
 
@@ -156,7 +156,7 @@ def _revert(o: RestoreObserved, swap: Swap) -> Step:
     if is_taken(o):
         state += f"; the new volume was bound, so it stays as PersistentVolume {o.new_volume_name}"
     phase, reason = (Phase.CANCELED, "Canceled") if o.request.cancel else (Phase.FAILED, "SwapReverted")
-    outcome = Outcome(phase, reason, f"{state}. The swap was reverted because {swap.cause}", o.now)
+    outcome = Outcome(phase, reason, f"{state}. The rollback was reverted because {swap.cause}", o.now)
     return wait_for_members(o, swap, behind, Decision.REVERTING) or Conclude(outcome)
 
 
@@ -181,7 +181,9 @@ def _bind_old_volume(o: RestoreObserved, swap: Swap) -> Step | None:
         return ReopenVolume(volume)
     if claim is None and not volume.claim_uid:
         return RecreateClaim(_claim_on(volume, o, swap))
-    return Wait(stage_poll_seconds(o, swap), "BindingClaim", f'Kubernetes binds the PVC "{name}" to {volume.name}')
+    return Wait(
+        stage_poll_seconds(o, swap), "BindingClaim", f'waiting for Kubernetes to bind the PVC "{name}" to {volume.name}'
+    )
 
 
 def _claim_on(volume: PersistentVolumeFacts, o: RestoreObserved, swap: Swap) -> NewClaim:

@@ -43,7 +43,7 @@ def who_left(o: RestoreObserved) -> CinderbankError | None:
         return None
     ended = [f"{each.name} is {each.outcome or each.decision}" for each in others if each.outcome or each.gives_up]
     if len(others) >= ours.size or any(each.set != ours for each in others):
-        why = f"it has {len(others) + 1} VolumeRestores, and not all of them say that this is its size. Use a new name"
+        why = f"it has {len(others) + 1} VolumeRestores, and not all of them specify that set size. Use a new name"
     elif ended:
         why = some_of(ended)
     elif swap is not None and swap.stage is SwapStage.COMMITTED and len(others) + 1 < ours.size:
@@ -51,7 +51,7 @@ def who_left(o: RestoreObserved) -> CinderbankError | None:
     else:
         return None
     return ResourceFailed(
-        f'nothing was replaced, as the set "{ours.name}" cannot be swapped: {why}', reason="SetFailed"
+        f'nothing was replaced, because the set "{ours.name}" cannot be rolled back: {why}', reason="SetFailed"
     )
 
 

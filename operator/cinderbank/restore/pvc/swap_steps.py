@@ -159,7 +159,7 @@ class WakeStatefulSet(Effect):
     def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
         name = self.swap.stateful_set
         try:
-            context.claims.wake_stateful_set(name, f"VolumeRestore {o.identity.name} has given a claim its volume")
+            context.claims.wake_stateful_set(name, f"VolumeRestore {o.identity.name} has bound a PVC to its volume")
         except SourceGone:
             pass
         except Permanent as error:

@@ -27,7 +27,7 @@ class ChooseEmpty(Step):
     """Remember that the bank has no backup of the claim."""
 
     def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
-        context.records.event("NoBackupOfClaim", "the bank has no backup of the claim, so it gets an empty volume")
+        context.records.event("NoBackupOfClaim", "the bank has no backup of the PVC, so it gets an empty volume")
         return replace(memory, is_empty=True)
 
 
@@ -81,7 +81,7 @@ def _claim_of(kept: PersistentVolumeFacts) -> ClaimedVolume:
 def unseen_undo(o: RestoreObserved) -> Step | None:
     """A rule. An undo has no intents, so a tick without a cloud would take it for one that has never begun."""
     if o.is_offline and o.request.undoes is not None and o.memory.claim is not None:
-        return BackOff(Unavailable("it is not known how far the swap has come"))
+        return BackOff(Unavailable("the progress of the rollback is not known"))
     return None
 
 
@@ -94,11 +94,12 @@ def undo(o: RestoreObserved) -> Step | None:
     if o.request.mode is not ClaimMode.REPLACE:
         raise InvalidSpec("spec.source.undoRef needs spec.target.persistentVolumeClaim with the mode Replace")
     if o.undone is None or not o.undone.old_volume:
-        raise SourceGone(f"{what} does not exist, has not ended, or has kept no volume", reason="NothingToUndo")
+        raise SourceGone(f"{what} does not exist, has not finished, or has retained no volume", reason="NothingToUndo")
     # Only the operator writes that annotation, so a namespace reaches no volume that its own restore has not kept.
     if kept is None or kept.kept_by != o.undone.uid or not kept.names_claim(o.identity.namespace, asked.name):
         raise SourceGone(
-            f'{what} keeps no volume of the claim "{asked.name}": it was given back already, or was deleted',
+            f'{what} retains no volume of the PVC "{asked.name}": the rollback was already undone, or the volume was'
+            " deleted",
             reason="NothingToUndo",
         )
     if kept.deleting or o.kept_volume is None or o.kept_volume.status in USELESS_VOLUME:
@@ -111,16 +112,16 @@ def undo(o: RestoreObserved) -> Step | None:
         return step
     refuse_changed(o)
     if o.claim is not None and o.claim.volume_name == kept.name:
-        raise SourceGone(f'the claim "{asked.name}" has the volume {kept.name} already', reason="NothingToUndo")
+        raise SourceGone(f'the PVC "{asked.name}" already has the volume {kept.name}', reason="NothingToUndo")
     if o.claim is not None and size_gib(o.claim.requested_bytes) > kept.size_gib:
         raise InvalidSpec(
-            f'the claim "{asked.name}" has grown beyond the {kept.size_gib} GiB of PersistentVolume {kept.name}, and'
-            " would not be bound to it. Back that volume up, and restore it with --replace",
+            f'the PVC "{asked.name}" has grown beyond the {kept.size_gib} GiB of PersistentVolume {kept.name}, and'
+            " would not be bound to it. Back that volume up, and restore it with `cinderbank rollback`",
             reason="ClaimIncompatible",
         )
     refuse_blocked(o, _claim_of(kept), kept.size_gib)
     if o.request.dry_run:
-        return _dry_run(o, f"the claim would get its volume {kept.volume_handle} ({kept.name}) back")
+        return _dry_run(o, f"the PVC would get its volume {kept.volume_handle} ({kept.name}) back")
     if o.memory.claim is not None:
         return guarded(o) or reserve_stage(o, None)
     return guarded(o) or PlanClaim(with_metadata_of(o.claim, _claim_of(kept)))
@@ -143,7 +144,9 @@ def if_none(o: RestoreObserved, none: NoneChosen) -> Step:
     if o.doubt is None:
         raise SourceGone(none.message, reason=none.reason)
     if o.doubt:
-        raise SourceGone(f"the claim gets no empty volume: {o.doubt}. And {none.message}", reason="EmptyNotProven")
+        raise SourceGone(
+            f"the PVC does not get an empty volume: {o.doubt}. Also, {none.message}", reason="EmptyNotProven"
+        )
     return ChooseEmpty()
 
 
@@ -179,8 +182,8 @@ def empty(o: RestoreObserved) -> Step | None:
 def _plan_empty(o: RestoreObserved) -> Step:
     if o.request.mode is not ClaimMode.RESERVE or o.claim is None or o.claim.volume_name:
         raise InvalidSpec(
-            "the bank has no backup of the claim. spec.source.bank.emptyIfNone gives an empty volume only with the"
-            " mode Reserve, and only to a claim that exists and has none",
+            "the bank has no backup of the PVC. spec.source.bank.emptyIfNone gives an empty volume only with the mode"
+            " Reserve, and only to a PVC that exists and has no volume",
             reason="ClaimIncompatible",
         )
     gib = max(o.request.size_gib or 1, size_gib(o.claim.requested_bytes))
@@ -191,7 +194,7 @@ def _plan_empty(o: RestoreObserved) -> Step:
     if isinstance(claim, BackOff):
         return claim
     if o.request.dry_run:
-        return _dry_run(o, f"the bank has no backup of the claim, which would get an empty volume of {gib} GiB")
+        return _dry_run(o, f"the bank has no backup of the PVC, which would get an empty volume of {gib} GiB")
     if not claim.fs_type and o.around.storage_class and claim.volume_mode is VolumeMode.FILESYSTEM:
         claim = replace(claim, fs_type=o.around.storage_class.fs_type)
     placement = place(o.request.wanted, VolumeFacts(VolumeId(""), "", "", gib), known(o.offered))

@@ -264,8 +264,8 @@ def source_problem(name: str, claim: ClaimFacts | None, volume: PersistentVolume
         )
     if volume is None or claim.phase != "Bound" or not is_bound(claim, volume):
         return Unavailable(
-            f"{what} is {claim.phase} and not bound to a volume yet; the operator waits for it (with "
-            "WaitForFirstConsumer a claim is bound when the first Pod uses it)",
+            f"{what} is {claim.phase} and not bound to a volume yet; the operator waits for it (with"
+            " WaitForFirstConsumer a PVC is bound when the first Pod uses it)",
             reason="ClaimNotBound",
         )
     if volume.driver != CSI_DRIVER or _UUID.fullmatch(volume.volume_handle) is None:

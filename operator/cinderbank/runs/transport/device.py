@@ -248,7 +248,7 @@ def detach(o: Observed, volumes: Sequence[VolumeFacts]) -> Step | None:
                 " `kubectl get volumeattachments` and `openstack volume show`"
             )
         if o.memory.no_device is not None:
-            message += f". The device was given up: {o.memory.no_device.message}"
+            message += f". The Device transport was abandoned: {o.memory.no_device.message}"
         seconds = poll_seconds(age or age_seconds(o, intents.VOLUME))
         return Wait(max(seconds, DETACH_POLL_SECONDS) if is_attached else seconds, "Detaching", message)
     offered = (WithdrawOffer(each) for each in volumes if each.status == OFFERED)
