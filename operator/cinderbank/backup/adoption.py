@@ -48,8 +48,8 @@ def adopting(o: BackupObserved) -> Step | None:
         )
     if o.earlier is None:
         raise SourceGone(
-            f"the bank has no backup {earlier.backup_id} of this site; `cinderbank bank ls` lists its backups. For a new"
-            " backup, create a VolumeBackup with another name and without spec.backupID",
+            f"the bank has no backup {earlier.backup_id} of this site; `cinderbank bank list` lists its backups. For a"
+            " new backup, create a VolumeBackup with another name and without spec.backupID",
             reason="BackupNotFound",
         )
     if o.request.volume_id not in (None, o.earlier.volume_id):
@@ -70,7 +70,7 @@ class Adopt(Step):
     def perform(self, o: BackupObserved, context: TickContext, memory: BackupMemory) -> BackupMemory:
         about, facts = self.about, o.bank or BankFacts()
         message = (
-            f"no snapshot was taken: this object stands for backup {about.backup_id} of {about.snapshot_at:%FT%TZ}"
+            f"no snapshot was taken: this object represents backup {about.backup_id} of {about.snapshot_at:%FT%TZ}"
         )
         if self.ignores_delete:
             message += ". Deleting the object keeps it, unless deletionPolicy is set to Retain and then to Delete again"

@@ -39,7 +39,11 @@ def refuse_source(o: BackupObserved, source: VolumeFacts) -> None:
     if wanted is EncryptedVolumes.REENCRYPT:
         require_device(o, source)
         if not o.keeps_secrets or source.encryption is None:
-            why = "Cinder does not say how" if o.keeps_secrets else "the bank is not, so it would store the plain text"
+            why = (
+                "Cinder does not report the type of encryption"
+                if o.keeps_secrets
+                else "the bank is not encrypted, so it would store the plaintext"
+            )
             advice = "Use a BackupBank with spec.encryption.keySecretRef"
             raise InvalidSpec(f"{what}, and {why}. {advice}", reason="EncryptedVolume")
         return
@@ -69,8 +73,9 @@ def require_device(o: BackupObserved, source: VolumeFacts) -> None:
     """Raises unless the encrypted volume can be read as a device."""
     if not o.can_attach:
         raise Unsupported(
-            f"volume {source.id} is encrypted, and only a device has its plain text: {why_no_device(o).message}. Or set"
-            " spec.encryptedVolumes: EscrowKey in a new VolumeBackup, to store its ciphertext and its key in the bank",
+            f"volume {source.id} is encrypted, and only the Device transport can read its plaintext:"
+            f" {why_no_device(o).message}. Or set spec.encryptedVolumes: EscrowKey in a new VolumeBackup, to store its"
+            " ciphertext and its key in the bank",
             reason="EncryptedVolume",
         )
 

@@ -36,7 +36,7 @@ CHECK_SECONDS = 3.0
 BACK_OFF_SECONDS = 1.0
 
 BUSY = Answer(False, Problem("HookTimeout", "the hooks of another backup are running in this Pod"))
-_ENDLESS = Problem("HookTimeout", "its command did not end; check the application now")
+_ENDLESS = Problem("HookTimeout", "its command did not finish; check the application now")
 _LEFT_OUT = Problem("HookInterrupted", "the hook did not run there, and the Pod may have written during the snapshots")
 
 

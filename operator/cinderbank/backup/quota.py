@@ -137,7 +137,9 @@ class GiveBack(Step):
     why: str
 
     def perform(self, o: BackupObserved, context: TickContext, memory: BackupMemory) -> BackupMemory:
-        message = f"no room for the temporary volume: {self.why}. The snapshot is deleted, and taken again later"
+        message = (
+            f"not enough quota for the temporary volume: {self.why}. The snapshot is deleted, and taken again later"
+        )
         context.records.event(QUOTA_TOO_SMALL, message, warning=True)
         return memory
 

@@ -212,7 +212,7 @@ def canceled(o: BackupObserved) -> Step | None:
     if o.bank is None and intents.find(o.memory, intents.SEAL) is not None:
         return _bank_unknown(o)  # it may be committed already
     why = "by spec.cancel" if o.request.cancel else "because the object was deleted"
-    message = f"canceled {why} before the backup was committed; nothing of it is kept"
+    message = f"canceled {why} before the backup was committed; nothing is kept"
     return Conclude(Outcome(Phase.CANCELED, "Canceled", message, o.now))
 
 

@@ -169,7 +169,10 @@ def _begin(o: BackupObserved) -> Step:
     left_seconds = (limit if must_hold else SHARED_READING).total_seconds() - age_seconds(o, TOO_SMALL_SINCE)
     if not lack.passes and left_seconds <= 0:
         then = "" if must_hold else ", so they are taken one by one"
-        message = f"the snapshots of the set do not fit together{then}: {lack.message}. Free or raise it in the project"
+        message = (
+            f"the quota is too small for all snapshots of the set{then}: {lack.message}. Free or raise it in the"
+            " project"
+        )
         return GiveUpSet(replace(state, stage=Stage.DONE, problem=Problem("SetExceedsQuota", message, must_hold)))
     if o.memory.set is None:
         return MoveOn(SetMemory(Stage.WAITING_FOR_QUOTA, o.now + limit))
@@ -223,7 +226,7 @@ def _follow(o: BackupObserved, state: SetMemory, snapshot: Callable[[], Step | N
         return MoveOn(replace(state, stage=Stage.DONE, taken=taken, together=led.together, problem=led.problem))
     if leader is None or led is None or leader.is_finished or o.now > led.deadline + SILENT_LEADER:
         problem = Problem(
-            "SetInterrupted", "the VolumeBackup that led the set is gone or cannot work", _must_hold(o.request)
+            "SetInterrupted", "the VolumeBackup that led the set is gone or cannot continue", _must_hold(o.request)
         )
         return MoveOn(replace(state, stage=Stage.DONE, problem=problem))
     return snapshot() or _wait_for(leader)
@@ -282,9 +285,11 @@ def set_conditions(request: BackupRequest, memory: BackupMemory) -> tuple[Condit
         if problem is not None:
             together = consistent = Condition("", "False", problem.reason, problem.message)
         if state.together:
-            together = Condition("", "True", "TakenTogether", "all snapshots were taken before any data moved")
+            together = Condition(
+                "", "True", "TakenTogether", "all snapshots were taken before any data was transferred"
+            )
     if asked.partial:
-        message = "this holds for the members of the set, but other volumes belong with them (spec.set.partial)"
+        message = "this applies to the members of the set, but other volumes belong with them (spec.set.partial)"
         partial = Condition("", "False", "SetPartial", message)
         together, consistent = (partial if each.status == "True" else each for each in (together, consistent))
     wanted = (("Together", together, asked.name), ("Consistent", consistent, asked.hooks))

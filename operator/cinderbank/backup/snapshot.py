@@ -154,6 +154,7 @@ def _snapshot_lost(o: BackupObserved) -> SourceGone:
     taken_at, given = o.memory.snapshot_taken_at, o.request.snapshot_id
     which = f"snapshot {given} of spec.source.snapshotID" if given else f"the snapshot of {taken_at:%Y-%m-%dT%H:%M:%SZ}"
     return SourceGone(
-        f"{which} was deleted while it was still needed. A later one would have other data; create a new VolumeBackup",
+        f"{which} was deleted while it was still needed. A later one would have different data; create a new"
+        " VolumeBackup",
         reason="SnapshotLost",
     )

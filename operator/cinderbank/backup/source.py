@@ -58,7 +58,7 @@ def of_claim(claim: ClaimFacts, volume: PersistentVolumeFacts) -> Subject:
         return _of_read(found, claim)
     keys = ", ".join(found.metadata.left_out)
     return _of_read(
-        found, claim, gap=f'labels or annotations of claim "{claim.name}" are too large to be backed up: {keys}'
+        found, claim, gap=f'labels or annotations of PVC "{claim.name}" are too large to be backed up: {keys}'
     )
 
 
@@ -100,7 +100,7 @@ def _in_cluster(volume: VolumeFacts, namespace: str, claims: Claims | None) -> S
             return of_claim(*pair)
         return Subject() if named is None else _named_elsewhere(volume, named, claims)
     except Forbidden as error:
-        return Subject(gap="" if named is None else f"the backup has only the name of its claim: {error.message}")
+        return Subject(gap="" if named is None else f"the backup has only the name of its PVC: {error.message}")
 
 
 def _named_here(volume: VolumeFacts, name: str, claims: Claims) -> Subject:
@@ -117,7 +117,7 @@ def _named_here(volume: VolumeFacts, name: str, claims: Claims) -> Subject:
             return _UNBOUND
         found = replace(claimed(claim, PersistentVolumeFacts(created_for, "")), fs_type=UNKNOWN_FILE_SYSTEM)
         return _of_read(
-            found, claim, gap=f'the backup does not know the file system of claim "{name}": {error.message}'
+            found, claim, gap=f'the backup does not record the file system of PVC "{name}": {error.message}'
         )
     return _UNBOUND if pair is None else of_claim(*pair)
 

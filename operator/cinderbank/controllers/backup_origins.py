@@ -95,9 +95,9 @@ def _of_run(
     if is_due:
         return None
     message = (
-        f"this VolumeBackup is of the run of {child.run_at:%FT%TZ}, which is over, and no backup of that name was found in"
-        " the bank. A snapshot would have later data, so none is taken. Delete it; for a backup now, change spec.trigger"
-        " of the policy"
+        f"this VolumeBackup belongs to the run of {child.run_at:%FT%TZ}, which is over, and no backup of that name was"
+        " found in the bank. A snapshot would have later data, so none is taken. Delete it; for a backup now, change"
+        " spec.trigger of the policy"
     )
     return Earlier(refusal=InvalidSpec(message, reason="RunIsOver"))
 
@@ -132,14 +132,14 @@ def _of_name(
     if not owners.take_name(bank, home.uid, made.name, metadata.uid):
         return None
     if not found.is_certain:
-        doubt = "does not show that it is of the same object and source"
+        doubt = "does not show that it belongs to the same object and source"
     elif (metadata.creation_timestamp or now) - home.created_at > REBUILD:
-        doubt = "this object came more than a day after the namespace, and may ask for today's data"
+        doubt = "this object was created more than a day after the namespace, and may be meant to back up current data"
     else:
         return Earlier(made.backup_id)
     message = (
-        f"backup {made.backup_id} of volume {made.volume_id}, of {made.snapshot_at:%FT%TZ}, has the name of this object"
-        f" and is older than its namespace, but {doubt}. For a new backup, delete this object and apply it again. To"
-        f" stand for the old one, also set spec.backupID: {made.backup_id}"
+        f"backup {made.backup_id} of volume {made.volume_id}, of {made.snapshot_at:%FT%TZ}, has the name of this"
+        f" object and is older than its namespace, but {doubt}. For a new backup, delete this object and apply it"
+        f" again. To adopt the old one, also set spec.backupID: {made.backup_id}"
     )
     return Earlier(refusal=InvalidSpec(message, reason="EarlierBackupExists"))

@@ -57,7 +57,7 @@ class ErrorReporter:
 
     def _show(self, key: Key, error: CinderbankError) -> bool:
         context = self._context
-        message = redact(f"the operator cannot work on this object, so its status may be old: {error.message}")
+        message = redact(f"the operator cannot reconcile this object, so its status may be outdated: {error.message}")
         ready, *others = (replace(each, message=each.message and message) for each in blocked(error))
         try:
             raw = find_object(context.api, key)  # the tick may have written to it

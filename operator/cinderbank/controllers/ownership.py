@@ -57,17 +57,17 @@ class Ownership:
         VolumeBackup was created; None if that has only found it in the bank."""
         maker = self._maker(site, backup_id)
         if site != self._bank.site:
-            return f"it is of site {site}, and BackupBank {self._bank_name} is of site {self._bank.site}"
+            return f"it belongs to site {site}, and BackupBank {self._bank_name} belongs to site {self._bank.site}"
         is_known = bool(maker.namespace_uid) and self._home is not None
         if self._home is not None and maker.namespace_uid == self._home.uid:
             return ""
         may_be_ours = not is_known and object_at is not None and object_at <= begun_at(backup_id) + CLOCK_SKEW
         why = self._neighbour(site, backup_id, maker) or self.other_writer
         if why := why or ("" if may_be_ours else self.concurrent_writer):
-            whose = "another namespace has made it" if is_known else "it does not record its owner"
+            whose = "another namespace created it" if is_known else "it does not record its owner"
             return f"{whose}, and {why}"
         if is_known and not is_adopted:
-            return f"an earlier namespace ({maker.namespace_uid}) has made it, and this one has not adopted it"
+            return f"an earlier namespace ({maker.namespace_uid}) created it, and this one has not adopted it"
         return ""
 
     def refusal_for(self, backup: VolumeBackup, backup_id: BackupId) -> str:
@@ -107,8 +107,9 @@ class Ownership:
         for writer, at in self._other_markers.items():
             if writer in (self._object.status.concurrent_writers or ()):
                 return (
-                    f"another cluster ({writer}) has written as site {self._bank.site} at the same time as this one, last"
-                    f" at {at:%FT%TZ}; if it is gone for good, delete BackupBank {self._bank_name} and create it again"
+                    f"another cluster ({writer}) has written as site {self._bank.site} at the same time as this one,"
+                    f" last at {at:%FT%TZ}; if it is permanently gone, delete BackupBank {self._bank_name} and create"
+                    " it again"
                 )
         return ""
 
@@ -130,7 +131,7 @@ class Ownership:
         if maker.namespace == self._namespace:
             return ""  # a cluster has one namespace of a name
         if maker.namespace and may_exist(self._context.api, maker.namespace):
-            return f"its namespace {maker.namespace} still exists, or this operator may not check that"
+            return f"its namespace {maker.namespace} still exists, or this operator lacks permission to check that"
         if neighbour := self._next_door.get((site, backup_id)):
             return f"namespace {neighbour} also has a VolumeBackup for it"
         return ""

@@ -46,7 +46,7 @@ def backups_succeeded(
             ended[each.volume_id].append(each)
     if failed := [of for of in ended.values() if of[-1].state is ChildState.FAILED]:
         is_again = any(of[-1].attempt or (len(of) > 1 and of[-2].state is ChildState.FAILED) for of in failed)
-        advice = "a new spec.trigger runs the policy now" if repeat_at is None else f"retry at {repeat_at:%FT%TZ}"
+        advice = "a new spec.trigger runs the policy now" if repeat_at is None else f"next retry at {repeat_at:%FT%TZ}"
         message = f"the last backup of {len(failed)} volumes failed: {_named(of[-1] for of in failed)}; {advice}"
         return Condition("BackupsSucceeded", "False", "BackupsFailed", message), is_again
     if lost := [of[-1] for of in ended.values() if of[-1].state is ChildState.LOST]:

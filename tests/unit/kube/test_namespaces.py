@@ -149,7 +149,7 @@ def test_a_status_that_cannot_be_read_says_so_until_it_is_corrected(kube, operat
     assert f"status.{field}" in problem.message and condition(kube.raw(key), "Ready")["status"] == ready
     assert kube.raw(key)["status"].pop(field) == 7
     operator._work(key)
-    assert "cannot work" not in json.dumps(kube.raw(key))
+    assert "cannot reconcile" not in json.dumps(kube.raw(key))
 
 
 def test_a_bug_shows_in_the_status(kube, operator):

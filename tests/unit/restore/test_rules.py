@@ -302,7 +302,7 @@ def test_a_dry_run_tells_what_it_found() -> None:
 def test_what_could_not_be_put_back_is_told() -> None:
     tried = (intent("set-image-metadata", tries=4), intent("bootable", tries=4))
     done = next_step(restore_observed(**with_volume(made(bootable=True), memory=restore_memory(*tried, source=LINUX))))
-    assert done == NoteLosses("bootable could not be set to false; image metadata could not be put back (os_type)")
+    assert done == NoteLosses("bootable could not be set to false; image metadata could not be restored (os_type)")
 
 
 def test_what_both_have_stays() -> None:
@@ -321,7 +321,7 @@ def test_what_both_have_stays() -> None:
 def test_keys_that_are_never_put_back(key: str) -> None:
     known = restore_memory(source=volume(image_metadata={key: "x"}))
     step = next_step(restore_observed(**with_volume(made(), memory=known)))
-    assert isinstance(step, steps.Conclude) if key == "signature_verified" else f"left out ({key})" in step.message
+    assert isinstance(step, steps.Conclude) if key == "signature_verified" else f"omitted ({key})" in step.message
 
 
 def test_the_new_volume_is_known_from_the_first_sight() -> None:

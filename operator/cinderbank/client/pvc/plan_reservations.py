@@ -219,15 +219,15 @@ class _Survey:
     def _replacing(self, backend: ClusterBackend, claim: str, source: tuple[str, str], bank: str | None) -> str:
         """The command that gives a bound PVC the backup that was asked for."""
         request = self.request
-        words = ["--claim", source[1] if source[0] == backend.namespace else "/".join(source), "--replace"]
-        words += ["--to-claim", claim] if claim != source[1] else []
+        words = ["--pvc", source[1] if source[0] == backend.namespace else "/".join(source)]
+        words += ["--to-pvc", claim] if claim != source[1] else []
         given = {"site": request.site, "as-of": request.as_of_text, "bank": bank or request.bank}
-        given |= {"type": request.type, "zone": request.zone}
+        given |= {"volume-type": request.type, "availability-zone": request.zone}
         words += [f"--{name}={value}" for name, value in given.items() if value]
         words += [f"--tag={name}={value}" for name, value in request.tag]
         mappings = {"class": request.map_class, "type": request.map_type, "zone": request.map_zone}
         words += [f"--map-{name}={old}={new}" for name, pairs in mappings.items() for old, new in pairs]
-        return backend.suggest("restore", *words)
+        return backend.suggest("rollback", *words)
 
 
 def plan_reservations(backend: ClusterBackend, request: ReserveRequest) -> RestorePlan:

@@ -125,7 +125,7 @@ class LostBackups:
             except CinderbankError as error:
                 if state.is_of_store(error):
                     raise
-                log.info("it is not known whether backup %s is whole: %s", backup.session.backup_id, error.message)
+                log.info("it is not known whether backup %s is intact: %s", backup.session.backup_id, error.message)
             else:
                 try:
                     self._show(backup.key, loss)
@@ -188,7 +188,7 @@ def _ask(bank: StoredBank, backup: _Backup, damaged: Set[SessionRef]) -> Loss | 
         return Loss(
             GONE,
             f"backup {backup_id} of site {site} {how} the bank. Make a new backup and delete this VolumeBackup, or"
-            " bring the backup back from a copy or from versions of the bucket (docs/bank-cli.md)",
+            " recover the backup from a copy or from old object versions in the bucket (docs/bank-cli.md)",
         )
     if backup.session in damaged:
         return Loss.of_damage(backup_id)

@@ -126,7 +126,7 @@ class BankReconciler:
         try:
             seconds = maintain(self._context, key, raw, spec, before)
         except CinderbankError as error:
-            log.warning("maintenance waits: %s", error.message)
+            log.warning("maintenance is waiting: %s", error.message)
             return self._context.retry_seconds
         return float("inf") if seconds is None else seconds
 

@@ -44,10 +44,10 @@ def require_enough(spec: BackupBankSpec, slots: int) -> None:
         return
     given, sharers = limits.bandwidth_mib_per_second or 0, sharing_transfers(limits, slots)
     raise InvalidSpec(
-        f"spec.limits.bandwidthMiBPerSecond is {given}, shared by {sharers} transfers (concurrentTransfers,"
-        f" and what the operator runs at once): {share // 1024} KiB/s each. A transfer sends {in_flight_bytes // MIB} MiB"
-        f" at once, which takes {in_flight_bytes / share:.0f} s, and it is ended when nothing was stored for"
-        f" {patience_seconds:.0f} s (timeouts.noProgress). Set at least {-(-least * sharers // MIB)} MiB per second, or"
-        f" concurrentTransfers to {given * MIB // least} at most",
+        f"spec.limits.bandwidthMiBPerSecond is {given}, shared by {sharers} transfers (concurrentTransfers, and what"
+        f" the operator runs at once): {share // 1024} KiB/s each. A transfer sends {in_flight_bytes // MIB} MiB at"
+        f" once, which takes {in_flight_bytes / share:.0f} s, and it is stopped when nothing was stored for"
+        f" {patience_seconds:.0f} s (timeouts.noProgress). Set at least {-(-least * sharers // MIB)} MiB per second,"
+        f" or concurrentTransfers to {given * MIB // least} at most",
         reason="LimitsTooLow",
     )

@@ -212,8 +212,8 @@ class Banks:
             # It must not be opened as a bank without keys: that would accept plain backups.
             raise InvalidSpec(
                 f"all keys in Secret {namespace}/{spec.encryption.key_secret_ref.name} were removed from the bank"
-                f" ({', '.join(removed[:8])}), and a removed key is never accepted again; add one that opens the"
-                " bank: `cinderbank bank key ls` lists them",
+                f" ({', '.join(removed[:8])}), and a removed key is never accepted again; add one that opens the bank:"
+                " `cinderbank bank key list` lists them",
                 reason="BankKeyRetired",
             )
         version = f"{credentials_version} {ca_version} {keys_version} {newest} {removed}"

@@ -96,7 +96,7 @@ class Context:
         raw = self.api.get(object_path(BACKUP_BANK, namespace, name))
         if raw is None:
             raise InvalidSpec(
-                f"BackupBank {namespace}/{name} does not exist; create it, and work continues by itself",
+                f"BackupBank {namespace}/{name} does not exist; create it, and work continues automatically",
                 reason="BankNotFound",
             )
         spec = BackupBankSpec.read(raw.get("spec"), "spec")

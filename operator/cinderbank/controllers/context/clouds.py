@@ -136,7 +136,7 @@ def claims_refusal(cloud: Cloud, trusted_auth_urls: Collection[str]) -> str | No
         )
     if cloud.has_endpoint_overrides:
         return (
-            f"{where}: it overrides an endpoint of the catalogue, so its volumes must not become "
-            "PersistentVolumes; remove the ..._endpoint_override"
+            f"{where}: it overrides an endpoint of the catalog, so its volumes must not become PersistentVolumes;"
+            " remove the ..._endpoint_override"
         )
     return None

@@ -119,7 +119,7 @@ class OrphanCleaner:
                 return True
             claims.delete_persistent_volume(volume.name, volume.uid)
         except Permanent as error:  # the namespace must end all the same
-            log.warning("the claim %s and its reserved volume stay as they are: %s", asked.name, error.message)
+            log.warning("the PVC %s and its reserved volume stay as they are: %s", asked.name, error.message)
             return True
         return False
 
@@ -128,8 +128,9 @@ class OrphanCleaner:
         about = {"name": name, "namespace": self._namespace, "labels": {LABEL: "true"}}
         message = (
             f"{data['object']} was deleted with its namespace before its clean-up in the cloud was done. Project:"
-            f" {data['project']}. Left, perhaps: {data['resources']}; volumes and snapshots with metadata {tag or '(none)'};"
-            f" images named {images}. They are deleted when an object of any namespace uses this project"
+            f" {data['project']}. Possibly remaining: {data['resources']}; volumes and snapshots with metadata"
+            f" {tag or '(none)'}; images named {images}. They are deleted when an object of any namespace uses this"
+            " project"
         )
         try:
             made = self._api.create(
@@ -139,7 +140,7 @@ class OrphanCleaner:
         except Conflict:
             return  # an earlier tick has kept it
         except Permanent as error:  # the namespace must end all the same
-            message += f". This is not remembered: {error.message}"
+            message += f". This could not be recorded: {error.message}"
         log.warning("%s", message)
 
     def clean(self) -> float:
@@ -151,7 +152,11 @@ class OrphanCleaner:
                 try:
                     self._clean(each, *projects[each["data"]["project"]])
                 except CinderbankError as error:
-                    log.info("what %s has left in the cloud stays for now: %s", each["data"]["object"], error.message)
+                    log.info(
+                        "the cloud resources that %s left behind cannot be deleted yet: %s",
+                        each["data"]["object"],
+                        error.message,
+                    )
         return INTERVAL_SECONDS
 
     def _clean(self, kept: Raw, cinder: Cinder, glance: Glance) -> None:
@@ -175,4 +180,4 @@ class OrphanCleaner:
                 delete()
         if not (volumes or snapshots or images) and self._clock.now() > late:
             self._api.delete(f"{self._path}/{kept['metadata']['name']}", kept["metadata"]["uid"])
-            log.info("nothing of %s is left in the cloud", data["object"])
+            log.info("no resource of %s is left in the cloud", data["object"])

@@ -67,7 +67,7 @@ def need_secret(secrets: KubeSecrets, namespace: str, name: str) -> Secret:
     found = secrets.find(namespace, name)
     if found is None:
         raise InvalidSpec(
-            f"Secret {namespace}/{name} does not exist; create it, and work continues by itself",
+            f"Secret {namespace}/{name} does not exist; create it, and work continues automatically",
             reason="SecretNotFound",
         )
     return found

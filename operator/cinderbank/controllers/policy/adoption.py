@@ -91,8 +91,8 @@ def _require_alone(context: Context, tick: Tick) -> None:
     name = tick.spec.template.spec.bank_ref.name
     if BackupBank(context.api.get(object_path(BACKUP_BANK, tick.key.namespace, name))).holds(SITE_SHARED):
         raise InvalidSpec(
-            f"another operator writes to BackupBank {name} with the same site name, and may count on the earlier backups:"
-            " none is adopted, and no adopted one is deleted. Its condition SiteShared says what to do",
+            f"another operator writes to BackupBank {name} with the same site name, and may depend on the earlier"
+            " backups: none is adopted, and no adopted one is deleted. Its SiteShared condition explains what to do",
             reason="SiteNameShared",
         )
     ownership = Ownership(context, tick.key.namespace, name)
@@ -127,8 +127,10 @@ def _adopt(
         objects.create(VOLUME_BACKUP, tick.key, child.name, tick.spec.template.to_labels() | repeat, labels, spec)
     if due:
         count = sum(each.name in held for each in due)
-        holds = f"; {count} are held, as the rules would not have left them" if count else ""
-        context.events.say(tick.raw, "BackupsAdopted", f"{len(due)} backups in the bank get VolumeBackups{holds}")
+        holds = f"; {count} are held, because the retention rules would already have deleted them" if count else ""
+        context.events.say(
+            tick.raw, "BackupsAdopted", f"{len(due)} backups in the bank are adopted as VolumeBackups{holds}"
+        )
     return len(due)
 
 
@@ -172,5 +174,5 @@ def confirm_gone(context: Context, tick: Tick, volumes: Collection[VolumeId]) ->
     """Asks Cinder once more, just before backups are deleted. Raises Unavailable if it has one of the volumes."""
     for each in volumes:
         if open_cloud(context, tick.project).cinder.find_volume(each) is not None:
-            message = f"Cinder does not list volume {each}, but has it; its backups do not expire"
+            message = f"Cinder does not list volume {each}, but the volume exists; its backups do not expire"
             raise Unavailable(message, reason="NotConfirmed")

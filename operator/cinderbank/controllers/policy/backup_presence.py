@@ -73,7 +73,8 @@ def present(bank: StoredBank) -> StoredBank:
     may be gone, so nothing may be concluded from it."""
     if bank.at is not None:
         raise Forbidden(
-            f"the bank at {bank.store.where()} has spec.at, so it only restores; name a BackupBank without spec.at",
+            f"the bank at {bank.store.where()} has spec.at, so it can only be used for restores; name a BackupBank"
+            " without spec.at",
             reason="BankReadOnly",
         )
     return bank

@@ -107,5 +107,5 @@ def _checked(ended: Sequence[_Made], banks: Sequence[str]) -> Condition:
         message = f"BankCheck {failed[0].name} could not check all of bank {failed[0].bank}"
         return Condition("Checked", "False", "CheckFailed", message)
     if never := set(banks) - last.keys():
-        return Condition("Checked", "Unknown", "NoCheckYet", f"no check of bank {min(never)} has ended yet")
+        return Condition("Checked", "Unknown", "NoCheckYet", f"no check of bank {min(never)} has finished yet")
     return Condition("Checked", "True", "AllWhole", "the last check of each bank found it intact")

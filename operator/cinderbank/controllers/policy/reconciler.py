@@ -134,7 +134,8 @@ class PolicyReconciler:
     def _show_failure(self, key: Key, error: Exception) -> None:
         if not isinstance(error, CinderbankError):  # its text may have a secret
             error = BrokenInvariant(
-                f"the work on this policy fails with {type(error).__name__}; report it with the operator's log"
+                f"the reconciliation of this policy fails with {type(error).__name__}; report it with the operator's"
+                " log"
             )
         with suppress(CinderbankError):
             raw = find_object(self._context.api, key)  # the tick may have written
@@ -337,7 +338,7 @@ class PolicyReconciler:
         """Writes a new run to the status before any of its backups is created."""
         memory = judged.memory
         if judged.began and memory.run is not None and memory.run.repeat:
-            self._context.events.say(tick.raw, "BackupsRepeated", "failed backups of the last run are repeated")
+            self._context.events.say(tick.raw, "BackupsRepeated", "failed backups of the last run are retried")
             if tick.spec.retention.max_deletes_per_run is None:  # the default must keep up with what is created
                 memory = replace(memory, deleted_in_run=0)
         if judged.ahead_until is not None:

@@ -108,14 +108,14 @@ def rpo_met(verdict: RpoVerdict | None) -> Condition:
     worst = f"{verdict.worst.id} ({verdict.worst.name[:100]})" if verdict.worst.name else verdict.worst.id
     point = _time(verdict.worst_point_at)
     if verdict.met:
-        return Condition("RPOMet", "True", "YoungEnough", f"the oldest recovery point is of {worst}: {point}")
+        return Condition("RPOMet", "True", "YoungEnough", f"the oldest recovery point belongs to {worst}: {point}")
     return Condition(
         "RPOMet",
         "False",
         "TooOld",
         f"{verdict.late} volumes have no recent enough good backup (of a server, or with hooks: in a complete run);"
-        f" the oldest recovery point is of {worst}: {point}."
-        " `kubectl get vbk -l cinderbank.io/policy=NAME` shows the backups and their errors",
+        f" the oldest recovery point belongs to {worst}: {point}. `kubectl get vbk -l cinderbank.io/policy=NAME` shows"
+        " the backups and their errors",
     )
 
 
@@ -134,18 +134,21 @@ def retention_applied(verdicts: Sequence[Verdict], *, dry_run: bool, unjudged: S
         return Condition("RetentionApplied", "False", "NewestFailed", message)
     if unjudged and not any(Why.NO_RULE in each.why for each in verdicts):
         message = (
-            f"the rules are not applied to {len(unjudged)} VolumeBackups of volumes that are gone or not selected, such"
-            f" as {min(each.name for each in unjudged)}; delete them, or set their spec.hold to keep them"
+            f"the retention rules are not applied to {len(unjudged)} VolumeBackups of volumes that are gone or not"
+            f" selected, such as {min(each.name for each in unjudged)}; delete them, or set their spec.hold to keep"
+            " them"
         )
         return Condition("RetentionApplied", "False", "VolumesNotSelected", message)
-    return Condition("RetentionApplied", "True", "Applied", "no VolumeBackup is left that the rules do not keep")
+    return Condition(
+        "RetentionApplied", "True", "Applied", "no VolumeBackup is due for deletion under the retention rules"
+    )
 
 
 def backups_lost(names: Sequence[str]) -> Condition:
     message = (
         f"Completed, but missing from the bank, damaged, or not readable with its keys: {', '.join(names[:5])}."
-        " `cinderbank bank check BACKUP_ID --level full` shows what is lost, and withdraws the report of damage"
-        " if the backup is intact; delete the VolumeBackups whose data is lost"
+        " `cinderbank bank check BACKUP_ID --level full` shows what is lost, and clears the damage report if the"
+        " backup is intact; delete the VolumeBackups whose data is lost"
     )
     return Condition("RetentionApplied", "False", "BackupLost", message)
 
@@ -411,7 +414,7 @@ def failed_status(raw: Raw, error: CinderbankError, now: datetime) -> Raw:
     has failed; none stays True."""
     before = VolumeBackupPolicyStatus.readable(raw.get("status"))
     conditions = {each.type: each for each in blocked(error)}
-    doubt = "the work on the policy fails; condition Ready says why"
+    doubt = "the reconciliation of the policy fails; the Ready condition explains why"
     for each in before.conditions or ():
         unknown = Condition(each.type, "Unknown", "NotConfirmed", doubt)
         conditions.setdefault(each.type, each.to(Condition) if each.status == "False" else unknown)
@@ -430,7 +433,7 @@ def _rpo_without_volumes(about: PolicyState) -> tuple[facts.Condition | None, da
     if (previous := _previous(about.before, "RPOMet")) is not None and previous.status == "False":
         return previous, None
     if about.now - about.since > about.rpo:
-        message = "the volumes could not be listed since the policy was created; condition Ready says why"
+        message = "the volumes could not be listed since the policy was created; the Ready condition explains why"
         return Condition("RPOMet", "False", "TooOld", message), None
     return None, about.since + about.rpo
 
@@ -466,7 +469,7 @@ def _retention(tick: Tick, outcome: Outcome) -> RetentionStatus:
 
 def _not_owned(refusals: Mapping[str, str], tick: Tick) -> Condition:
     name = max(refusals)
-    message = f"{len(refusals)} backups stay although no rule keeps them, such as {name}: {refusals[name]}"
+    message = f"{len(refusals)} backups stay although no retention rule keeps them, such as {name}: {refusals[name]}"
     if tick.spec.retention.adopt != "Prune":
         message += ". If this namespace replaces their owner, set spec.retention.adopt to Prune"
     return Condition("RetentionApplied", "False", NOT_OWNER, message)
@@ -481,27 +484,28 @@ def _with_earlier(applied: Condition, tick: Tick, outcome: Outcome) -> Condition
     if recalled.error is not None:
         return Condition(applied.type, "False", recalled.error.reason, recalled.error.message)
     if recalled.left is None:
-        return Condition(applied.type, "Unknown", "SearchingBank", "the bank is searched for earlier backups")
+        return Condition(applied.type, "Unknown", "SearchingBank", "searching the bank for earlier backups")
     if count := len(recalled.left.ours):
         message = (
-            f"{count} backups of this policy in the bank have no VolumeBackup, so the rules do not apply to them; "
+            f"{count} backups of this policy in the bank have no VolumeBackup, so the retention rules do not apply to"
+            " them; "
         )
         if adopt is None:
-            message += "spec.retention.adopt makes VolumeBackups of them"
+            message += "spec.retention.adopt creates VolumeBackups for them"
         elif recalled.adopted:
             message += "they are being adopted"
         else:
             message += "other VolumeBackups have their names. `cinderbank bank delete` deletes a backup"
         return Condition(applied.type, "False", "EarlierBackups", message)
     if count := sum(Why.ADOPTED in each.why for each in verdicts):
-        until = "whoever made them has missed a scheduled run"
+        until = "their previous owner has missed a scheduled run"
         if adopt != "Prune":
             until = "spec.retention.adopt is Prune; before that, set spec.hold on those that were held"
         return Condition(applied.type, "False", "AdoptedKept", f"{count} adopted backups are kept until {until}")
     if count := recalled.left.unproven:
         message = (
-            f"{count} backups in the bank may be of this policy, but do not show it, so they stay;"
-            " `cinderbank bank ls` lists them, and `cinderbank bank delete` deletes one"
+            f"{count} backups in the bank may belong to this policy, but do not record it, so they stay; `cinderbank"
+            " bank list` lists them, and `cinderbank bank delete` deletes one"
         )
         return Condition(applied.type, "False", "EarlierBackups", message)
     return applied

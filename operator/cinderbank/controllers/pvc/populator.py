@@ -97,7 +97,7 @@ class Populator:
                 for raw in self._context.api.list_all(claim_path(namespace)):
                     self.see({**raw, "kind": CLAIM})
             except (Forbidden, SourceGone) as error:
-                log.debug("the claims of namespace %s cannot be listed: %s", namespace, error.message)
+                log.debug("the PVCs of namespace %s cannot be listed: %s", namespace, error.message)
         return POLL_SECONDS
 
     def _see_claim(self, key: Key, raw: Raw) -> None:
@@ -170,7 +170,7 @@ class Populator:
         except Conflict:
             return CONFLICT_SECONDS
         except (Forbidden, InvalidSpec, SourceGone) as error:  # a quota, a webhook, or a CRD of an earlier release
-            message = f"the API server refuses a request for VolumeRestore {key.uid}; it is repeated: {error.message}"
+            message = f"the API server refuses a request for VolumeRestore {key.uid}; it is retried: {error.message}"
             self._say(key, "RestoreRefused", message, warning=True)
             return WATCHED_SECONDS
         if decision.seconds is None:
@@ -194,7 +194,7 @@ class Populator:
             "ownerReferences": [{"apiVersion": "v1", "kind": CLAIM, "name": key.name, "uid": key.uid}],
         }
         create_object(self._context.api, VOLUME_RESTORE, key.namespace, key.uid, spec, **metadata)
-        message = f"VolumeRestore {key.uid} fills the claim, as VolumeBackupPolicy {claim.policy} says"
+        message = f"VolumeRestore {key.uid} populates the PVC, as VolumeBackupPolicy {claim.policy} specifies"
         self._say(key, "Filling", message, warning=False)
 
     def _say(self, key: Key, reason: str, message: str, *, warning: bool) -> None:
@@ -269,7 +269,7 @@ def _filler(claim: Key, restore: VolumeRestore) -> Filler:
         problem = Warned(error.reason, error.message)
     resolved = status.resolved
     warnings = (each for part in (resolved, status.placement) if part is not None for each in part.warnings)
-    content = "an empty volume, as the bank has no backup of it" if status.is_empty else "its volume"
+    content = "an empty volume, because the bank has no backup of it" if status.is_empty else "its volume"
     if resolved is not None and not status.is_empty:
         content = (
             f"the data of {kubernetes_time(resolved.snapshot_at)}: backup {resolved.backup_id} of site {resolved.site}"

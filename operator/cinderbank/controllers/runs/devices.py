@@ -118,8 +118,8 @@ class KubeDevices:
     def _require_allowed(self) -> None:
         if not self.context.devices.are_enabled:
             raise Unsupported(
-                "this operator attaches no volumes; an administrator can set the chart's value devices.enabled=true"
-                " (docs/transport.md)",
+                "this operator does not attach volumes; an administrator can set the chart's value"
+                " devices.enabled=true (docs/transport.md)",
                 reason="DevicesDisabled",
             )
         for cloud in (self.cloud, self._nodes_cloud()):
@@ -172,7 +172,7 @@ def _rights() -> Iterator[None]:
         yield
     except Forbidden as error:
         message = (
-            f"{error.message}; if a right is missing, a cluster administrator can set the chart's value"
+            f"{error.message}; if a permission is missing, a cluster administrator can set the chart's value"
             " devices.enabled=true, or without Helm apply deploy/devices.yaml"
         )
         raise Forbidden(message, reason="DevicesForbidden", status_code=error.status_code) from error

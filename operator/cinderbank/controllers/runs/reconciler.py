@@ -482,9 +482,9 @@ class RestoreReconciler(Reconciler):
             raw = api.get(object_path(RECOVERY_POINT, namespace, name))
             if raw is None:
                 raise SourceGone(
-                    f"RecoveryPoint {namespace}/{name} does not exist: the catalogue of its bank has not found"
-                    " that backup yet or keeps only newer ones, or the backup was deleted. Name another one,"
-                    " or restore with source.bank",
+                    f"RecoveryPoint {namespace}/{name} does not exist: the catalog of its bank has not found that"
+                    " backup yet or keeps only newer ones, or the backup was deleted. Name another one, or restore"
+                    " with source.bank",
                     reason="RecoveryPointNotFound",
                 )
             return of_recovery_point(raw, f"{namespace}/{name}")

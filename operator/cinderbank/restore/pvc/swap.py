@@ -262,7 +262,7 @@ def _reserve_again(o: RestoreObserved) -> Step | None:
 
 
 def _broken(o: RestoreObserved) -> BackOff:
-    message = f"PersistentVolume {o.new_volume_name} or its volume was deleted or changed during the rollback"
+    message = f"PersistentVolume {o.new_volume_name} or its volume was deleted or changed during the restore"
     return BackOff(Unavailable(message, reason="SwapBroken"))
 
 

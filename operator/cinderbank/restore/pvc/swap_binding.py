@@ -54,7 +54,7 @@ def stop_pods(o: RestoreObserved, swap: Swap) -> Step | None:
         return None
     if running := tuple(each for each in o.pods if not each.deleting):
         return StopPods(running)
-    message = f"waiting until these Pods have terminated: {some_of([each.name for each in o.pods])}"
+    message = f"waiting until these Pods have ended: {some_of([each.name for each in o.pods])}"
     return Wait(max(stage_poll_seconds(o, swap), 1.0), "StoppingPods", message)
 
 

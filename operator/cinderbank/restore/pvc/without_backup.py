@@ -81,7 +81,7 @@ def _claim_of(kept: PersistentVolumeFacts) -> ClaimedVolume:
 def unseen_undo(o: RestoreObserved) -> Step | None:
     """A rule. An undo has no intents, so a tick without a cloud would take it for one that has never begun."""
     if o.is_offline and o.request.undoes is not None and o.memory.claim is not None:
-        return BackOff(Unavailable("the progress of the rollback is not known"))
+        return BackOff(Unavailable("the progress of the restore is not known"))
     return None
 
 
