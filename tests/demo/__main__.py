@@ -31,7 +31,7 @@ NAME = f"db-{RUN}"
 def main() -> int:
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(130))  # so that the operators end, too
     screen = Screen(steps=6)
-    screen.title("Two OpenStack sites, two Kubernetes clusters, one S3 server")
+    screen.title("Start two OpenStack sites, two Kubernetes clusters and one S3 server")
     code = subprocess.run([sys.executable, "-m", "tests.rig", "up"], cwd=ROOT).returncode
     if code in (1, 2):  # for a reason that the preflight cannot see, such as a package mirror that is out of reach
         print("\nThe real sites did not start (see above; `make demo-down` stops the rest). Running `make demo-quick`.")
@@ -42,14 +42,14 @@ def main() -> int:
     a, b = stage.site("a"), stage.site("b")
     operators = []
     try:
-        screen.title("The operator in each cluster")
+        screen.title("Start the operator in each cluster")
         for site in (a, b):
             screen.command(f"kubectl --kubeconfig $KUBECONFIG_{site.letter.upper()} apply -f deploy/cinderbank.yaml")
             site.install()
             operators.append(site.operator())
             operators[-1].start()
         screen.say("These clusters have no nodes, so each operator runs as a process beside its cluster,")
-        screen.say("with a token of the ServiceAccount that deploy/ made, and no other right.")
+        screen.say("with a token of the ServiceAccount from deploy/ and no other permissions.")
         play(screen, a, b)
         invite(screen)
     except DemoFailed as error:
@@ -73,9 +73,9 @@ def play(screen: Screen, a: Site, b: Site) -> None:
     create(at_a, "backup.yaml", {"source": {"volumeID": volume_id}})
     done = follow(screen, at_a, "volumebackup")
     backup_id = done["status"]["backupID"]
-    screen.say(f"The bank now has backup {backup_id}. Site B gets this id and the bank, nothing else.")
+    screen.say(f"The bank now has backup {backup_id}. Site B gets only this ID and access to the bank.")
 
-    screen.title("Site B: kubectl create -f deploy/samples/restore.yaml, by that id")
+    screen.title("Site B: kubectl create -f deploy/samples/restore.yaml, with that ID")
     furnish(screen, b, at_b)
     source = {"backupRef": None, "bank": {"bankRef": {"name": "main"}, "backupID": backup_id}}
     create(at_b, "restore.yaml", {"source": source, "target": {"name": NAME}})
@@ -83,12 +83,12 @@ def play(screen: Screen, a: Site, b: Site) -> None:
     restored_id = back["status"]["volumeID"]
     screen.say(f"Cinder volume {restored_id} on {b.stage.rig.backend('b')}")
 
-    screen.title("The same bytes? As the back ends hold them, without Cinder or Glance")
+    screen.title("Compare the two volumes directly on the storage back ends, without Cinder or Glance")
     screen.compare(a.volume_sha256(volume_id), b.volume_sha256(restored_id))
     left = a.cloud.temporaries() + b.cloud.temporaries()
     if left:
-        raise DemoFailed(f"left behind: {left}")
-    screen.say("Nothing temporary is left at either site: no snapshot, no volume, no image.")
+        raise DemoFailed(f"temporary resources were not deleted: {left}")
+    screen.say("No temporary snapshot, volume or image remains at either site.")
     print("\n" + table(figures(done, back)))
 
 
@@ -153,7 +153,7 @@ def duration(found: Object) -> str:
 def invite(screen: Screen) -> None:
     print(
         f"""
-Go on by hand. The rig stays up; the operators have ended with the demo.
+The operators stop with the demo, but the test environment keeps running. To explore it:
 
   set -a; . .rig/env; set +a
   $KUBECTL --kubeconfig $KUBECONFIG_A -n {NAMESPACE} get vbk,bank -o wide
@@ -163,7 +163,7 @@ Go on by hand. The rig stays up; the operators have ended with the demo.
       CINDERBANK_ALLOW_LOOPBACK=true \\
       .venv/bin/python -m cinderbank operator        # an operator for cluster A, until Ctrl-C
 
-`make demo-down` ends the rig. All of it took {screen.clock().strip()} minutes."""
+`make demo-down` stops the test environment. The demo took {screen.clock().strip()} minutes."""
     )
 
 

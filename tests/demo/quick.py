@@ -56,7 +56,7 @@ def claim(folder: Path) -> None:
     try:
         fcntl.flock(os.open(folder, os.O_RDONLY), fcntl.LOCK_EX | fcntl.LOCK_NB)
     except BlockingIOError:
-        raise DemoFailed(f"another demo is running in {folder}; wait until it has ended") from None
+        raise DemoFailed(f"another demo is running in {folder}; wait until it has finished") from None
     for name in (BANK, "site-a", "site-b"):
         with suppress(FileNotFoundError):
             shutil.rmtree(folder / name)
@@ -80,20 +80,22 @@ def play(screen: Screen, folder: Path) -> None:
         clouds = {"site-a": a.clouds_yaml()["clouds"]["here"], "site-b": b.clouds_yaml()["clouds"]["here"]}
         (folder / "clouds.yaml").write_text(json.dumps({"clouds": clouds}, indent=2))
 
-        screen.title(f"Site A (simulated): a volume of 1 GiB with {DATA_MIB} MiB of random data")
+        screen.title(f"Site A (simulated): create a volume of 1 GiB with {DATA_MIB} MiB of random data")
         original = a.create_volume(VOLUME)
         for number in range(DATA_MIB):
             original.write(number * MIB, chance.randbytes(MIB))
 
-        screen.title("Site A: the first backup, into a directory")
+        screen.title("Site A: make a full backup into a directory")
         first_bytes = back_up(screen, folder)
 
-        screen.title(f"Site A: change {CHANGED_BLOCKS} blocks of {BLOCK_BYTES // 1024} KiB, and back up again")
+        screen.title(
+            f"Site A: change {CHANGED_BLOCKS} blocks of {BLOCK_BYTES // 1024} KiB, and make an incremental backup"
+        )
         for number in chance.sample(range(DATA_MIB * MIB // BLOCK_BYTES), CHANGED_BLOCKS):
             original.write(number * BLOCK_BYTES, chance.randbytes(BLOCK_BYTES))
         second_bytes = back_up(screen, folder)
 
-        screen.title("What the bank has stored")
+        screen.title("Space used in the bank (the backup repository)")
         print(table(savings(first_bytes, second_bytes)))
 
         screen.title("Site B (simulated): restore the newest backup from the bank alone")
@@ -128,14 +130,14 @@ def savings(first_bytes: int, second_bytes: int) -> list[tuple[str, str]]:
         "stored by the first backup, without zeros": first_bytes,
         "changed since then": CHANGED_BLOCKS * BLOCK_BYTES,
         "stored by the second backup": second_bytes,
-        f"saved against another full backup ({saved_bytes / first_bytes * 100:.1f} %)": saved_bytes,
+        f"saved compared with a second full backup ({saved_bytes / first_bytes * 100:.1f} %)": saved_bytes,
     }
     return [(name, f"{value:,} bytes") for name, value in rows.items()]
 
 
 def cinderbank(screen: Screen, folder: Path, site: str, *words: str) -> None:
     """Show the command, run it, and show its output. Each site has a home directory, so they share only the bank."""
-    words = (*words, "--bank", f"./{BANK}", "--cloud", site)
+    words = (*words, "--bank", f"./{BANK}", "--os-cloud", site)
     screen.command(shlex.join(["cinderbank", *words]))
     variables = {name: os.environ[name] for name in INHERITED if name in os.environ}
     variables |= {"HOME": str(folder / site), "OS_CLIENT_CONFIG_FILE": str(folder / "clouds.yaml")}
@@ -148,7 +150,7 @@ def cinderbank(screen: Screen, folder: Path, site: str, *words: str) -> None:
         screen.say(line.rstrip())
     command.stdout.close()
     if command.wait():
-        raise DemoFailed(f"cinderbank {words[0]} has ended with exit code {command.returncode}")
+        raise DemoFailed(f"cinderbank {words[0]} failed with exit code {command.returncode}")
 
 
 def invite(screen: Screen, folder: Path) -> None:
@@ -156,9 +158,9 @@ def invite(screen: Screen, folder: Path) -> None:
     bank = shlex.quote(os.path.join(".", os.path.relpath(folder / BANK)))
     print(
         f"""
-The simulated clouds have ended. The bank stays, and works without them:
+The simulated clouds have stopped. The bank remains, and you can use it without them:
 
-  {program} bank ls --bank {bank}
+  {program} bank list --bank {bank}
   {program} bank check --bank {bank}
   {program} bank export {VOLUME} - --bank {bank} | sha256sum
 

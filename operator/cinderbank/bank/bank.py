@@ -90,7 +90,7 @@ def _read_header(store: ObjectStore, *, mends: bool) -> BankHeader | None:
     except CinderbankError as error:
         if whole:
             # This happens on a full store, and with S3 keys for our own site only.
-            log.warning("bank.json: the other copy cannot be read or put back: %s", error)
+            log.warning("bank.json: the other copy cannot be read or restored: %s", error)
         elif not isinstance(error, DataCorrupt):
             raise
         elif not is_empty(store, *BANK_PREFIXES):
@@ -109,7 +109,10 @@ def no_bank(store: ObjectStore) -> InvalidSpec:
     """The error for a place at which `find_header` has found none."""
     why = f"{CORRECT_THE_PLACE}. {SEE_THE_PAST}"
     if isinstance(store, PointInTimeStore) and redundancy.is_there(store.originals, layout.BANK):
-        why = "it was created later, or emptied before. `cinderbank bank history` gives a time for `at`"
+        why = (
+            "the bank was created after that time, or emptied before it. `cinderbank bank history` suggests a time"
+            " for `at`"
+        )
     return InvalidSpec(f"{store.where()} holds no bank; {why}", reason="BankNotFound")
 
 
@@ -123,9 +126,9 @@ def _not_ours(store: ObjectStore, error: CinderbankError) -> InvalidSpec:
 
 def _header_lost(store: ObjectStore, how: str) -> InvalidSpec:
     return InvalidSpec(
-        f"there is a bank at {store.where()}, but both copies of its bank.json are {how}. No backup is lost by"
-        " that: `cinderbank bank repair --run` rebuilds the file from the other objects. If the bank is being"
-        f" copied to this place, wait until the copy is complete. {SEE_THE_PAST}",
+        f"there is a bank at {store.where()}, but both copies of its bank.json are {how}. No backup is lost:"
+        " `cinderbank bank repair --run` rebuilds the file from the other objects. If the bank is being copied to"
+        f" this location, wait until the copy is complete. {SEE_THE_PAST}",
         reason="BankHeaderLost",
     )
 
@@ -164,8 +167,8 @@ def rebuild_header(store: ObjectStore, now: datetime, bank_id: str | None = None
     elif bank_id is None:
         why = f"it holds objects of several banks: {listed_ids}" if ids else "no object contains its id"
         raise InvalidSpec(
-            f"bank.json at {where} cannot be rebuilt automatically: {why}. Set bankID in the bank file to"
-            " status.bankID of a BackupBank that used this bank, and repair again",
+            f"bank.json at {where} cannot be rebuilt automatically: {why}. Set bankID in the bank configuration file"
+            " to status.bankID of a BackupBank that used this bank, and repair again",
             reason="BankIdUnknown",
         )
     elif ids and bank_id not in ids:
@@ -309,8 +312,9 @@ class StoredBank:
         """
         if site != self.site:
             raise Forbidden(
-                f"the bank at {self.store.where()}: site {self.site} never changes objects of site {site};"
-                f" use a BackupBank, or a bank file, with site: {site}, or add ?site={site} to its s3:// or file:// URL",
+                f"the bank at {self.store.where()}: site {self.site} never changes objects of site {site}; use a"
+                f" BackupBank, or a bank configuration file, with site: {site}, or add ?site={site} to its s3:// or"
+                " file:// URL",
                 reason="BankReadOnly",
             )
 
@@ -322,9 +326,9 @@ class StoredBank:
         """Raise Forbidden (BankReadOnly) when the bank may not be written. Also raises what `open` raises."""
         self.open()
         if self.read_only:
-            way_out = "use its ReadWrite BackupBank, or remove readOnly from its bank file or URL"
+            way_out = "use its ReadWrite BackupBank, or remove readOnly from its bank configuration file or URL"
             if self.at is not None:
-                way_out = "with `at` nothing can be changed"
+                way_out = "a point-in-time view (`at`) cannot be changed"
             raise Forbidden(f"the bank at {self.store.where()} is ReadOnly here; {way_out}", reason="BankReadOnly")
 
     def _require_backups(self) -> None:
@@ -416,7 +420,7 @@ class StoredBank:
 
     def doubt_about(self, claim: tuple[str, str], bank_id: str) -> str:
         if self.at is not None:
-            return f"{self.store.where()} does not show younger backups"
+            return f"{self.store.where()} does not show newer backups"
         if (found := self.open().bank_id) != bank_id:
             return f"{self.store.where()} holds bank {found}, not {bank_id}"
         store, keys = self.within(LOOK_SECONDS), self.keys
@@ -488,7 +492,10 @@ class StoredBank:
             try:
                 pin(reader)
             except (Forbidden, StoreFull) as error:
-                log.warning("the backup has no pin, so run no collection while it is read: %s", error.message)
+                log.warning(
+                    "the backup is not protected from deletion, so do not run garbage collection while it is read: %s",
+                    error.message,
+                )
                 reader = ""
             yield reader
         finally:
@@ -496,7 +503,7 @@ class StoredBank:
                 if reader:
                     self.unpin(reader)
             except CinderbankError as error:
-                log.warning("a pin is left until maintenance deletes it: %s", error.message)
+                log.warning("a reader's pin remains in the bank until maintenance deletes it: %s", error.message)
 
     def unpin(self, reader: str) -> None:
         if not self.read_only:

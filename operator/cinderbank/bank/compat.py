@@ -108,6 +108,6 @@ def take_over_proofs(store: ObjectStore, known: Inventory, now: datetime) -> Ite
                 try:
                     damage_reports.report_drill(store, site, str(uuid5(NAMESPACE_URL, row.key)), seals[backup], now)
                 except (Forbidden, StoreFull) as error:
-                    log.warning("%s cannot become a damage report: %s", row.key, error.message)
+                    log.warning("%s cannot be converted to a damage report: %s", row.key, error.message)
                     continue
                 yield row.key

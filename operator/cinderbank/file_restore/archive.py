@@ -64,7 +64,7 @@ def parts_of(name: str) -> list[bytes]:
     system can have any."""
     parts = raw_of(name).split(b"/")
     if {b"", b".", b".."} & set(parts) or "\0" in name:
-        raise DataCorrupt(f"the file system has an entry {shown(raw_of(name))[:300]}, which is no valid path")
+        raise DataCorrupt(f"the file system has an entry {shown(raw_of(name))[:300]}, which is not a valid path")
     return parts
 
 

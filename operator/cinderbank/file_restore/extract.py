@@ -31,7 +31,7 @@ def require_free(path: Path) -> None:
 
 def _exists(path: Path) -> InvalidSpec:
     return InvalidSpec(
-        f"{shown(bytes(path))} exists, and is never overwritten; choose another place", reason="TargetExists"
+        f"{shown(bytes(path))} exists, and is never overwritten; choose another destination", reason="TargetExists"
     )
 
 
@@ -108,8 +108,8 @@ def write_tree(path: Path, members: Iterable[Member], on_skipped: Callable[[byte
                         on_skipped(raw_of(info.name))
             except (FileExistsError, NotADirectoryError, FileNotFoundError) as error:
                 raise DataCorrupt(
-                    f"{shown(raw_of(info.name))[:300]} cannot be written: {error.strerror}. The file system is damaged, or"
-                    " the target does not tell upper from lower case; --tar keeps all names"
+                    f"{shown(raw_of(info.name))[:300]} cannot be written: {error.strerror}. The file system is"
+                    " damaged, or the target is case-insensitive; --tar keeps all names"
                 ) from None
         # The top is last: until then no other user can enter.
         for parts, info in reversed(folders):

@@ -236,8 +236,8 @@ class Volume:
         if any(each.type in ENCRYPTED for each in among):
             raise Unsupported(f"the file system is encrypted: {known}. {INSTEAD}", reason="FileSystemEncrypted")
         raise Unsupported(
-            f"no file system was recognised: {known}. The volume is empty, is used raw, or is one of several in a RAID or"
-            " volume group. `cinderbank bank serve` and `bank export` give its bytes",
+            f"no file system was recognized: {known}. The volume is empty, is used raw, or is one of several in a RAID"
+            " or volume group. `cinderbank bank serve` and `bank export` provide its raw data",
             reason="FileSystemUnknown",
         )
 
@@ -252,8 +252,8 @@ class Volume:
 
     def _not_found(self, path: bytes) -> SourceGone:
         return SourceGone(
-            f"{self.mounted} has no {shown(path)}. Paths begin at the top of the file system, not where it was mounted;"
-            " `cinderbank files ls` lists a folder",
+            f"{self.mounted} has no {shown(path)}. Paths begin at the root of the file system, not where it was"
+            " mounted; `cinderbank configuration files list` lists a directory",
             reason="FileNotFound",
         )
 
@@ -353,12 +353,12 @@ class Volume:
                 yield last + piece[:-1]
                 last = piece[-1:]
             if count != size_bytes:
-                raise GuestfishError(f"{shown(path)} has not the {size_bytes} bytes that its file system says")
+                raise GuestfishError(f"{shown(path)} does not have the {size_bytes} bytes that its file system reports")
         yield last
 
     def _tree(self, path: bytes, top: bytes) -> Iterator[Member]:
         if b"\n" in path:  # libguestfs passes it through a shell, which drops that byte and finds another folder
-            raise GuestfishError(f"{shown(path)} has a line feed; fetch a folder above it, or its files one by one")
+            raise GuestfishError(f"{shown(path)} has a line feed; fetch a parent directory, or its files one by one")
         options = (f"{each}:true" for each in ("numericowner", "xattrs", "acls", "selinux"))
         stream = self._fish.stream("tar-out", path, "-", *options)
 

@@ -148,7 +148,7 @@ class Guestfish:
         # With the dash an error does not end guestfish.
         line, mark = b" ".join([b"-" + command.encode(), *map(quoted, words)]), secrets.token_hex(16).encode()
         if len(line) > MOST_LINE_BYTES or any(b"\0" in each for each in words):
-            raise InvalidSpec("the path is too long, or has a NUL; take a folder above it")
+            raise InvalidSpec("the path is too long, or has a NUL; use a parent directory")
         if not self.is_usable:
             raise self._ended(self._take_stderr())
         stdin, stdout = self._process.stdin, self._process.stdout

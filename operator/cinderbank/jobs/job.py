@@ -150,7 +150,7 @@ class Slots(Generic[K]):
             return
         self._offered_at.pop(key, None)
         line = [each for each in self.waiting if self._namespace_of(each) == self._namespace_of(key)]
-        why = f"{limit} are in use" if limit else "another object has its turn"
+        why = f"{limit} are in use" if limit else "another object is ahead in the queue"
         raise no_slot(self._kind, line.index(key) + 1, why)
 
     def leave(self, key: K) -> None:

@@ -129,7 +129,9 @@ class JobProcesses(Generic[K]):
                     (child.folder / "job.new").replace(child.folder / "job.json")  # the job never reads half a file
                     child.offered = Job.model_validate_json(file).access
             except OSError as error:
-                log.warning("the %s of %s does not get the new S3 keys: %s", self._kind.name, key, error.strerror)
+                log.warning(
+                    "the %s of %s does not get the new S3 credentials: %s", self._kind.name, key, error.strerror
+                )
 
     def observe(self, key: K) -> Any:
         with self._lock:
@@ -276,7 +278,7 @@ class _Child:
 def describe_end(kind: Kind, code: int, stderr_lines: Iterable[str]) -> str:
     """Describe for the user how a job ended that reported no result. `code` is -N after signal N."""
     if code < 0:
-        hint = "; it may have had too little memory" if -code == signal.SIGKILL else ""
+        hint = "; it may have run out of memory" if -code == signal.SIGKILL else ""
         how = f"was ended by {signal.Signals(-code).name}{hint}"
     else:
         how = f"ended with code {code} and without a result"

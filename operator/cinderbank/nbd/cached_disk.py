@@ -176,7 +176,7 @@ class CachedDisk:
             with _as_io_error():
                 entry = unpack_entry(part.body, position * geometry.entry_bytes, geometry, sessions, part.key)
                 if entry.index != index:
-                    raise DataCorrupt(f"{part.key}: the entry of chunk {entry.index} is not at its place")
+                    raise DataCorrupt(f"{part.key}: the entry of chunk {entry.index} is at the wrong position")
                 slot.plain.set_result(self._reader.read_chunk(entry))
         except BaseException as error:  # noqa: BLE001 - it is raised in each thread that needs the chunk
             with self._lock:  # the next read tries again

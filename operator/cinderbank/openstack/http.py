@@ -193,7 +193,7 @@ def translated(exc: Exception, call: Call) -> CinderbankError:
         case keystone.Unauthorized() | keystone.AuthorizationFailure():
             return AuthRefused(f"{call}: {tidy(str(exc))}", status_code=401)
         case keystone.EndpointNotFound() | sdk.ServiceDisabledException():
-            return InvalidSpec(f"{call}: the cloud's catalogue does not have this service: {tidy(str(exc))}")
+            return InvalidSpec(f"{call}: the cloud's catalog does not have this service: {tidy(str(exc))}")
         case keystone.AuthPluginException() | sdk.ConfigException():
             return InvalidSpec(f"{call}: {tidy(str(exc))}")
         case sdk.NotSupported():
@@ -220,7 +220,7 @@ def _unanswered(exc: Exception, call: Call) -> CinderbankError:
     pool = next((link.pool for link in chain if isinstance(link, urllib3.exceptions.MaxRetryError)), None)
     text = tidy(f"no connection to {pool.host}:{pool.port}: {why}" if why and pool else str(exc))
     if call.makes and not any(isinstance(link, _NEVER_SENT) for link in chain):
-        return OutcomeUnknown(f"{call}: the request was sent, but no answer came: {text}")
+        return OutcomeUnknown(f"{call}: the request was sent, but no response was received: {text}")
     return Unavailable(f"{call}: {text}")
 
 
@@ -450,7 +450,7 @@ def made(response: requests.Response, call: Call, parse: Callable[[Any], Facts])
 
 def unexpected(call: Call, what: str) -> Unavailable:
     """The error for a valid HTTP answer that does not match the API reference."""
-    return Unavailable(f"{call}: unexpected answer: {what}", reason=UNEXPECTED_ANSWER)
+    return Unavailable(f"{call}: unexpected response: {what}", reason=UNEXPECTED_ANSWER)
 
 
 def _request(proxy: Proxy, method: str, path: str, call: Call, **kwargs: Any) -> requests.Response:
@@ -581,7 +581,7 @@ class Body:
         if value is None:
             return ""
         if not isinstance(value, str):
-            raise unexpected(self._call, f"`{key}` is not a text")
+            raise unexpected(self._call, f"`{key}` is not a string")
         if len(value) > limit:
             raise unexpected(self._call, f"`{key}` is longer than {limit} characters")
         return value

@@ -102,8 +102,8 @@ class OpenStackKeyManager:
         root = endpoint(self._proxy, call)
         if root is None:
             raise InvalidSpec(
-                f"{call}: the catalogue of this cloud has no {SERVICE} service (Barbican) for these "
-                "credentials; the operator continues once it has one",
+                f"{call}: the catalog of this cloud has no {SERVICE} service (Barbican) for these credentials; the"
+                " operator continues once it has one",
                 reason="KeyManagerNotFound",
             )
         return f"{root if root.endswith('/v1') else f'{root}/v1'}{path}"
@@ -124,9 +124,9 @@ def _key_manager_errors(call: Call) -> Iterator[None]:
         yield
     except Forbidden as error:
         raise Forbidden(
-            f"{error.message}. The credentials need the right to read, create and delete secrets in the "
-            "key manager: the role member, or creator in an older Barbican. An existing application credential "
-            "does not get new roles, so create a new one afterwards",
+            f"{error.message}. The credentials need permission to read, create and delete secrets in the key manager:"
+            " the role member, or creator in an older Barbican. An existing application credential does not get new"
+            " roles, so create a new one afterwards",
             reason="EncryptionKeyForbidden",
             status_code=error.status_code,
             request_id=error.request_id,

@@ -125,7 +125,7 @@ class OpenStackNova:
         root = endpoint(self._proxy, call)
         if root is None:
             raise InvalidSpec(
-                f"{call}: the catalogue of this cloud has no compute service (Nova) for these credentials; have it"
+                f"{call}: the catalog of this cloud has no compute service (Nova) for these credentials; have it"
                 " added, or set compute_endpoint_override in clouds.yaml",
                 reason="ComputeNotFound",
             )

@@ -137,5 +137,5 @@ class ServerCreator:
     def _root(self, service: str, call: Call) -> str:
         root = endpoint(self._services[service], call)
         if root is None:
-            raise InvalidSpec(f"{call}: the catalogue of this cloud has no {service} service")
+            raise InvalidSpec(f"{call}: the catalog of this cloud has no {service} service")
         return root

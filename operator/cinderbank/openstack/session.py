@@ -354,8 +354,8 @@ class LogIns:
         if known.refused is None or changed or seconds <= 0:
             return
         raise AuthRefused(
-            f"{known.refused.message}; the next login is in {seconds / 60:.0f} minutes, because wrong ones can lock the"
-            " account, or when the Secret is changed",
+            f"{known.refused.message}; the next login is in {seconds / 60:.0f} minutes, because failed logins can lock"
+            " the account, or when the Secret is changed",
             status_code=401,
             request_id=known.refused.request_id,
             retry_after_seconds=seconds,
@@ -417,7 +417,7 @@ def _discover(connection: Connection, service: str) -> None:
     except CinderbankError as error:
         if isinstance(error, Unavailable):
             raise
-    raise Unavailable(f"{call}: it named no supported version; check this URL in the catalogue or in clouds.yaml")
+    raise Unavailable(f"{call}: it named no supported version; check this URL in the catalog or in clouds.yaml")
 
 
 def whereabouts(connection: Connection) -> str:
@@ -499,13 +499,15 @@ def _limited_body(response: requests.Response) -> bytes:
         while block := response.raw.read1(1 << 16, decode_content=True):
             body += block
             if len(body) > ANSWER_LIMIT_BYTES:
-                raise ContentDecodingError(f"the answer is longer than {ANSWER_LIMIT_BYTES} bytes")
+                raise ContentDecodingError(f"the response is longer than {ANSWER_LIMIT_BYTES} bytes")
             if time.monotonic() > deadline:
-                raise ContentDecodingError(f"the answer has not ended after {BODY_SECONDS:.0f} s")
+                raise ContentDecodingError(f"the response has not ended after {BODY_SECONDS:.0f} s")
     except urllib3.exceptions.HTTPError as error:
         raise requests.exceptions.ConnectionError(error) from error
     if not _LARGE.has_room(response, parsed_bytes(body)):
-        raise ContentDecodingError("the answer would take too much memory, by itself or beside others of its kind")
+        raise ContentDecodingError(
+            "the response would take too much memory, alone or together with concurrent responses"
+        )
     return bytes(body)
 
 
@@ -519,7 +521,7 @@ def _refuse_redirect(response: requests.Response) -> None:
     response.close()
     raise requests.exceptions.InvalidURL(
         f"it redirects to {there.scheme}://{there.netloc.rpartition('@')[2]}{there.path}, and no redirect is followed;"
-        " set the right URL in clouds.yaml or in the catalogue"
+        " set the right URL in clouds.yaml or in the catalog"
     )
 
 

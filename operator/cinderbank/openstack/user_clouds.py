@@ -69,8 +69,8 @@ def find_cloud(path: Path | None, name: str | None) -> UserCloud:
     found = path or _first("clouds", variables.get("client_config_file"))
     if found is None:
         raise InvalidSpec(
-            f"there is no clouds.yaml in any of the folders {' '.join(FOLDERS)}; name it with --clouds, or source an openrc"
-            + (" and unset OS_CLOUD" if variables.get("cloud") else "")
+            f"there is no clouds.yaml in any of the directories {' '.join(FOLDERS)}; name it with --clouds-file, or"
+            " source an openrc" + (" and unset OS_CLOUD" if variables.get("cloud") else "")
         )
     chosen, entry = _entry_in(found, named, variables.get("client_secure_file"), searches=path is None)
     used, warning = _applicable(entry, variables, is_option=bool(name or path))
@@ -98,7 +98,7 @@ def _entry_in(path: Path, name: str | None, secure_file: str | None, *, searches
     name = name or (next(iter(clouds)) if len(clouds) == 1 else None)
     if name is None or not isinstance(clouds.get(name), dict):
         problem = f"{path} has no cloud {name!r}" if name else f"{path} has {len(clouds)} clouds"
-        raise InvalidSpec(f"{problem}; choose one with --cloud: {', '.join(clouds)}")
+        raise InvalidSpec(f"{problem}; choose one with --os-cloud: {', '.join(clouds)}")
     secure = _first("secure", secure_file, (str(path.parent),)) or (_first("secure") if searches else None)
     more = _read(secure).get("clouds") if secure else None
     hidden = more.get(name) if isinstance(more, dict) else None

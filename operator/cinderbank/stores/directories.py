@@ -54,7 +54,9 @@ def prepare(store: FilesystemStore, *, creates: bool) -> None:
     try:
         names = _visible_names(path)
     except NotADirectoryError:
-        raise _no_bank(path, "it is not a directory. Give a bank file by its path, without file://") from None
+        raise _no_bank(
+            path, "it is not a directory. Give a bank configuration file by its path, without file://"
+        ) from None
     except OSError as error:
         raise translated(error, path) from error
     if _OF_A_BANK.intersection(names or ()) and (
@@ -67,8 +69,8 @@ def prepare(store: FilesystemStore, *, creates: bool) -> None:
         state = "the directory does not exist" if names is None else "the directory is empty"
         raise _no_bank(
             path,
-            f"{state}. Correct the path, or mount its disk. Only backup, import and copy --create begin a new bank, and not"
-            " with bankID or readOnly",
+            f"{state}. Correct the path, or mount its disk. Only backup, import and copy --create create a new bank,"
+            " and not with bankID or readOnly",
         )
     try:
         with suppress(FileExistsError):
@@ -107,7 +109,7 @@ def _refusal(path: str, names: list[str] | None) -> str:
         return f"{point} is in {mounts.CONFIGURED}, but nothing is mounted there. Mount it"
     if names is not None:
         return ""
-    create = f"For a new bank at this very place, first run: mkdir -p {shlex.quote(str(real))}"
+    create = f"To create a new bank at this exact path, first run: mkdir -p {shlex.quote(str(real))}"
     if os.path.islink(path) or not os.path.isdir(real.parent):
         return f"{real if os.path.islink(path) else real.parent} does not exist. Correct the path, or mount its disk. {create}"
     mount = mounts.mount_of(real, mounted)
@@ -134,7 +136,7 @@ def remember(path: str) -> None:
                 record.write_bytes(os.fsencode(path) + b"\n")
         except OSError as error:
             log.warning(
-                "%s cannot be written (%s), so a missing disk at %s may be taken for a new bank; set XDG_STATE_HOME",
+                "%s cannot be written (%s), so a missing disk at %s may be mistaken for a new bank; set XDG_STATE_HOME",
                 *(record.parent, error.strerror, path),
             )
             return

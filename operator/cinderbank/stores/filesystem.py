@@ -242,7 +242,7 @@ class FilesystemStore:
                         self._had_header = True
                     return is_stored
                 self._require_root()
-            raise OSError(errno.ENOENT, "its directory or its temporary file is deleted again and again")
+            raise OSError(errno.ENOENT, "its directory or its temporary file is repeatedly deleted")
 
     def _place(self, lock: HostLock, source: tuple[int, str], target: tuple[int, str], if_absent: bool) -> bool:
         """Give a file, by directory and name, its final name. Returns False if `if_absent` is set and that is taken."""
@@ -351,8 +351,8 @@ class FilesystemStore:
 
     def _gone(self) -> Unavailable:
         return Unavailable(
-            f"the bank at {self.path} is gone: its directory was unmounted, moved or emptied; bring it back, and run"
-            " the command again",
+            f"the bank at {self.path} is gone: its directory was unmounted, moved or emptied; make it available again,"
+            " and run the command again",
             reason="BankUnavailable",
         )
 

@@ -127,8 +127,9 @@ class HostLock:
                 if is_new:
                     os.rmdir(f"{RECORDS}/{self._host.record}", dir_fd=self._root)
                 raise Forbidden(
-                    f"{_named([other])} wrote last to the bank at {self._path}. A mount without shared locks does not"
-                    f" show whether it still does. If it does not, run: rmdir {shlex.quote(f'{self._path}/{record}')}",
+                    f"{_named([other])} was the last to write to the bank at {self._path}. A mount without shared"
+                    " locks does not show whether it still does. If it does not, run: rmdir"
+                    f" {shlex.quote(f'{self._path}/{record}')}",
                     reason="BankInUse",
                 )
             os.rmdir(record, dir_fd=self._root)

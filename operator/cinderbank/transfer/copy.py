@@ -61,7 +61,7 @@ def run_copy(
         reader = BackupReader.open(source.store, transfer.site, transfer.backup_id, source.keys)
         size = reader.geometry.size_bytes
         if size != transfer.size_bytes:
-            raise DataCorrupt(f"backup {transfer.backup_id} has {size} bytes, {transfer.size_bytes} were asked for")
+            raise DataCorrupt(f"backup {transfer.backup_id} has {size} bytes, {transfer.size_bytes} were requested")
         keys = target.writing_keys()
         if keys is None:
             refuse_plain(reader.manifest, target, allow_plain=transfer.allow_plain)
@@ -199,8 +199,8 @@ class _Copy:
             # Only the keys distinguish our copy from an object that anybody with write access to the bucket has added.
             raise DataCorrupt(
                 f"backup {theirs.backup_id} in the bank at {self._target.store.where()} is not encrypted, but that"
-                " bank has a key: it was not copied with that key, and is not changed; if you know"
-                " that it was copied before the bank got its key, allow it (plainCopy: Allowed; --allow-plain)",
+                " bank has an encryption key: it was not copied with that key, and is not changed; if you know that"
+                " it was copied before the bank got its key, allow it (plainCopy: Allowed; --allow-plain)",
                 reason="CopyDiffers",
             )
         same = (ours.size_bytes, ours.snapshot_at, self._original.geometry.chunk_bytes) == (
@@ -238,15 +238,15 @@ def refuse_other_site(site: str, target: StoredBank) -> None:
     if target.site != site:
         raise InvalidSpec(
             f"the backup belongs to site {site}, but the bank at {target.store.where()} is written as site"
-            f" {target.site}: a copy belongs to the same site as its original; use a BackupBank (or a bank file)"
-            f" with site: {site}, or add ?site={site} to its s3:// or file:// URL",
+            f" {target.site}: a copy belongs to the same site as its original; use a BackupBank (or a bank"
+            f" configuration file) with site: {site}, or add ?site={site} to its s3:// or file:// URL",
             reason="CopySiteMismatch",
         )
 
 
 def refuse_plain(original: Manifest, target: StoredBank, *, allow_plain: bool) -> None:
     """Raise unless this backup may be copied into `target`, which has no key. Does not open it."""
-    about, give_key = original.description, "give that bank a key (in a URL: ?keyFiles=FILE)"
+    about, give_key = original.description, "give that bank an encryption key (in a URL: ?keyFiles=FILE)"
     if original.hash_key is not None and not allow_plain:
         raise InvalidSpec(
             f"backup {about.backup_id} is encrypted, but the bank at {target.store.where()} is"
@@ -255,8 +255,8 @@ def refuse_plain(original: Manifest, target: StoredBank, *, allow_plain: bool) -
         )
     if original.escrow or ENCRYPTION_TAG in about.tags:
         raise InvalidSpec(
-            f"backup {about.backup_id} contains the plain text or the key of an encrypted volume, but the bank at "
-            f"{target.store.where()} is not encrypted: {give_key}; there is no option that allows it",
+            f"backup {about.backup_id} contains the plaintext or the key of an encrypted volume, but the bank at"
+            f" {target.store.where()} is not encrypted: {give_key}; there is no option that allows it",
             reason="CopyWouldBePlain",
         )
 

@@ -155,8 +155,8 @@ class ImageHash:
         found = self._theirs.hexdigest()
         if found != image.hash_value.lower():
             raise DataCorrupt(
-                f"image {image.id}: {image.hash_algo} of the bytes read is {found[:16]}..., Glance "
-                f"says {image.hash_value[:16]}...; the image changed or was damaged on the way"
+                f"image {image.id}: {image.hash_algo} of the bytes read is {found[:16]}..., Glance says"
+                f" {image.hash_value[:16]}...; the image changed or was damaged in transit"
             )
         return SourceHash(image.hash_algo, image.hash_value, verified=True)
 
@@ -257,7 +257,7 @@ def decode_vdi(blocks: Iterable[Buffer], image_bytes: int, size_bytes: int) -> I
     table = memoryview(held)[map_offset:map_end]
     numbers, offsets = _read_map(table, data_offset, image_bytes)
     if not bool(np.all(offsets[1:] > offsets[:-1])):
-        raise _unsupported("its data in another order than the volume")
+        raise _unsupported("its data in a different order than the volume")
     mibs = zip(numbers.tolist(), offsets.tolist(), strict=True)
     yield from _extents(chain((held,), stream), mibs, size_bytes)
 
@@ -405,7 +405,7 @@ def _checked_size(image: ImageFacts, size_bytes: int) -> int:
     if image.disk_format not in TRANSPORTS:
         raise Unsupported(f"image {image.id} is {image.disk_format or 'of no format'}, neither raw nor vdi")
     if image.size_bytes is None:
-        raise DataCorrupt(f"image {image.id} is active and Glance does not say its size")
+        raise DataCorrupt(f"image {image.id} is active and Glance does not report its size")
     if image.disk_format == "raw" and image.size_bytes != size_bytes:
         raise DataCorrupt(
             f"image {image.id} has {image.size_bytes} bytes, its volume {size_bytes}. The volume "

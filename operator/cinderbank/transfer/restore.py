@@ -48,7 +48,7 @@ def run_restore(
     with _opened(bank, site, backup_id) as reader:
         size = reader.geometry.size_bytes
         if size != transfer.size_bytes:
-            raise DataCorrupt(f"backup {backup_id} has {size} bytes, {transfer.size_bytes} were asked for")
+            raise DataCorrupt(f"backup {backup_id} has {size} bytes, {transfer.size_bytes} were requested")
         lost = open_transport(transfer.target, glance, sleep=sleep).restore(transfer, reader, meter)
     if lost is not None and _is_deleted(bank, site, backup_id):
         raise _deleted(site, backup_id)
@@ -85,9 +85,9 @@ def _is_deleted(bank: StoredBank, site: str, backup_id: BackupId) -> bool:
 
 def _deleted(site: str, backup_id: BackupId) -> SourceGone:
     return SourceGone(
-        f"backup {backup_id} of site {site} was deleted while it was restored, and its"
-        " chunks are being deleted; restore another backup. (A restore protects its backup by a pin, but not with"
-        " a BackupBank with accessMode: ReadOnly, or after a day without a heartbeat)",
+        f"backup {backup_id} of site {site} was deleted while it was being restored, and its chunks are being deleted;"
+        " restore another backup. (A restore protects its backup from deletion, except if its BackupBank has"
+        " accessMode: ReadOnly, or after a day without a heartbeat)",
         reason="BackupNotFound",
     )
 
@@ -105,8 +105,8 @@ def run_compare(
         size = reader.geometry.size_bytes
         if size != transfer.size_bytes or transfer.volume_bytes < size:
             raise DataCorrupt(
-                f"backup {transfer.backup_id} has {size} bytes, {transfer.size_bytes} were asked for"
-                f" in a volume of {transfer.volume_bytes}"
+                f"backup {transfer.backup_id} has {size} bytes, {transfer.size_bytes} were requested in a volume of"
+                f" {transfer.volume_bytes}"
             )
         meter.restart()
         different = open_transport(transfer.target, glance).compare(transfer, reader, meter)

@@ -168,7 +168,7 @@ def test_a_check_tells_what_it_found_while_it_runs(programs: Programs) -> None:
         ('print(\'{"event":"result"}\')', "code 0 and without a result"),
         (saying(CollectionEnded(0, 0, 0, True)), "code 0 and without a result"),
         ("pass", "code 0 and without a result"),
-        ("os.kill(os.getpid(),9)", "SIGKILL; it may have had too little memory"),
+        ("os.kill(os.getpid(),9)", "SIGKILL; it may have run out of memory"),
         ("os.kill(os.getpid(),11)", "SIGSEGV"),
         ("raise SystemExit('last words')", "code 1 and without a result: last words"),
     ],
@@ -326,7 +326,7 @@ def test_a_namespace_does_not_wait_for_the_jobs_of_another(tmp_path: Path) -> No
         programs.run(BLOCKS, "third/1")
     programs.processes.forget("noisy/1")
     assert programs.woken("third/1") == {"noisy/1"}, "one slot is free, and it has the fewest jobs"
-    with pytest.raises(Unavailable, match="has its turn"):
+    with pytest.raises(Unavailable, match="is ahead in the queue"):
         programs.run(BLOCKS, "noisy/3")
     programs.run(BLOCKS, "third/1")
     programs.processes.forget("quiet/1")
@@ -346,7 +346,7 @@ def test_a_slot_that_nobody_takes_is_offered_again(tmp_path: Path, monkeypatch: 
         programs.run(BLOCKS, "third/1")
     programs.processes.forget("noisy/1")
     programs.woken("third/1")
-    with pytest.raises(Unavailable, match="has its turn"):
+    with pytest.raises(Unavailable, match="is ahead in the queue"):
         programs.run(BLOCKS, "noisy/3")
     monkeypatch.setattr("cinderbank.jobs.job.CLAIM_SECONDS", 0)
     timers[-1]()

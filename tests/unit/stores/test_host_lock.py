@@ -77,7 +77,7 @@ def test_without_shared_locks_a_person_hands_the_bank_over(on, first, second):
     for boot_id in "12":  # a reboot needs no handover
         with closing(on(Host("paris", boot_id, first))) as store:
             store.put("k", b"")
-    with pytest.raises(Forbidden, match="host paris wrote last") as caught:
+    with pytest.raises(Forbidden, match="host paris was the last to write") as caught:
         on(Host("lyon", "3", second)).claim()
     with closing(on(Host("paris", "2", first))) as store:
         store.put("k", b"")

@@ -133,5 +133,5 @@ def test_an_encrypted_volume_whose_header_shortens_the_device(path: Path) -> Non
         with pytest.raises(CinderbankError) as raised:
             restore(bank, device(path, content, encrypted=encrypted))
         assert raised.value.reason == reason
-    with pytest.raises(InvalidSpec, match="plain text"):
+    with pytest.raises(InvalidSpec, match="plaintext"):
         run_copy(CopyTransfer(SITE, BACKUP, BACKUP, len(CONTENT), True), bank, bank_on(MemoryStore()), meter())

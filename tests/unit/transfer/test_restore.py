@@ -159,7 +159,7 @@ def test_what_is_sent_wrong_is_found_by_the_hash() -> None:
 
 def test_unknown_backup_other_size_and_deleted_backup() -> None:
     store, glance = make()
-    with pytest.raises(DataCorrupt, match="were asked for"):
+    with pytest.raises(DataCorrupt, match="were requested"):
         run(store, glance, len(CONTENT) + 1)
     bank_on(store).delete(SITE, BACKUP)
     with pytest.raises(SourceGone) as caught:

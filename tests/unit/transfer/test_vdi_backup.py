@@ -94,7 +94,7 @@ def test_nothing_is_stored_of_what_is_not_the_volume(
 def test_an_image_without_a_size_is_refused() -> None:
     glance = glance_with(vdi_with(CONTENT))
     glance.images[IMAGE].size = None
-    with pytest.raises(DataCorrupt, match="does not say its size"):
+    with pytest.raises(DataCorrupt, match="does not report its size"):
         back_up(MemoryStore(), glance)
 
 

@@ -60,9 +60,9 @@ class Absence:
         except _DoubtError as doubt:
             return str(doubt)
         except TooManyError as error:
-            return f"the bank cannot be searched to its end: {error.message}"
+            return f"the bank cannot be searched completely: {error.message}"
         except OutOfTime as error:
-            return f"the bank was not searched to its end: {error.message}"
+            return f"the bank was not searched completely: {error.message}"
         return ""
 
     def _sealed(self, site: str) -> Iterable[VolumeListing]:
@@ -94,7 +94,7 @@ class Absence:
             (steady if first is not None and first == last else moved).append(shelf)
         if (count := _count_between(moved)) > MOST_OF_MOVED:
             raise _DoubtError(
-                f"volumes such as {moved[0].volume_id} (site {moved[0].site}) have changed their claim, and have"
+                f"volumes such as {moved[0].volume_id} (site {moved[0].site}) have moved between PVCs, and have"
                 f" {count} more backups; at most {MOST_OF_MOVED} are read"
             )
         rest = moved + steady if _count_between(steady) <= MOST_BETWEEN else moved
@@ -109,19 +109,21 @@ class Absence:
             point = self.read(key)
             if self.claim not in point.claims:
                 return point.claims
-            verb = "is" if point.claim == self.claim else "is of a volume that was once"
-            why = f"{point}, {verb} of claim {'/'.join(self.claim)}"
+            verb = "belongs" if point.claim == self.claim else "is of a volume that once belonged"
+            why = f"{point}, {verb} to PVC {'/'.join(self.claim)}"
         except CinderbankError as error:
             if state.is_of_store(error):
                 raise
             why = (
-                f"backup {key.backup_id} of volume {key.volume_id} (site {key.site}) may be of this claim, and cannot"
-                f" be read ({error.reason}): {error.message[:500]}"
+                f"backup {key.backup_id} of volume {key.volume_id} (site {key.site}) may belong to this PVC, and"
+                f" cannot be read ({error.reason}): {error.message[:500]}"
             )
         seal = state.seal_state(self.store, key)
         if seal == SEAL_VOID or state.has_tomb(self.store, *key.session):
             return None
-        raise _DoubtError(why if seal else f"{why}. It has no seal: it is still being written, or the seal is lost")
+        raise _DoubtError(
+            why if seal else f"{why}. It has no commit record: it is still being written, or the record is lost"
+        )
 
 
 def _count_between(volumes: Iterable[VolumeListing]) -> int:

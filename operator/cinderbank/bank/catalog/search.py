@@ -453,7 +453,7 @@ class Search:
     def _looked(self) -> str:
         said = f"{len(self._read)} of {self._count()} backups were read"
         if self._steady:
-            said += ", of volumes with one other claim, or none, only the oldest and the newest"
+            said += ", of volumes of one other PVC or of no PVC only the oldest and the newest"
         if self._kept and self.selector.volume_id is None:
             said += f", other volumes as listed at {min(at for _, at in self._kept.values()):%H:%M:%SZ}"
         if skipped := [each.unreadable for each in self._points() if each.unreadable]:
@@ -463,8 +463,8 @@ class Search:
     def _too_wide(self, what: str) -> NoneChosen:
         return NoneChosen(
             "SelectorTooWide",
-            f"spec.source.bank.selector is too wide for this bank: {self._looked()}, which is not all, and"
-            f" {what}. {self._late}Add volumeID or site, or name the backup by backupID",
+            f"spec.source.bank.selector is too broad for this bank: {self._looked()}, which is not all, and {what}."
+            f" {self._late}Add volumeID or site, or name the backup by backupID",
         )
 
     def _none(self) -> NoneChosen:
@@ -486,7 +486,7 @@ class Search:
                 if not selector.is_in_time(point, wanted):
                     return f"the closest is {point}: its snapshot is later than asOf"
                 if not selector.has_tags(point, wanted):
-                    return f"the closest is {point}: its volume had left the claim"
+                    return f"the closest is {point}: its volume no longer belonged to the PVC"
                 return f"the closest is {point}" + (point.problem and f": {point.problem}")
         return "none is similar" + (" among those up to asOf, so try a later time" if wanted.as_of else "")
 

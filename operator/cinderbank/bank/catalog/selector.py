@@ -306,7 +306,7 @@ def _why_not(point: Point, chosen: Point, wanted: BackupSelector) -> str:
     if point.problem:
         return point.problem
     if not has_tags(point, wanted):
-        return "it does not show that the claim still had this volume"
+        return "it does not show that the PVC still had this volume"
     return f"volume {chosen.key.volume_id} has replaced that volume"
 
 
@@ -319,8 +319,9 @@ def followed(holder: Holder, line: Sequence[Holder], kind: str, *, by_claim: boo
         other = max(others, key=lambda each: each.last_at)
         yield Warned(
             FOLLOWED,
-            f"a restore made {kind} {holder.id} (site {holder.site}), and it is taken to have replaced {kind} {other.id}"
-            f" (site {other.site}), last backed up at {other.last_at.isoformat()}. If you mean that one, give its id",
+            f"a restore created {kind} {holder.id} (site {holder.site}), and it is assumed to have replaced {kind}"
+            f" {other.id} (site {other.site}), last backed up at {other.last_at.isoformat()}. If you mean that one,"
+            " give its id",
         )
 
 
@@ -357,7 +358,7 @@ def superseded(points: Iterable[Point]) -> dict[Volume, Warned]:
 def passed_over(reasons: Iterable[tuple[Point, str]]) -> list[Warned]:
     """A warning for each of these backups, the newest first."""
     ordered = sorted(reasons, key=lambda each: each[0].rank, reverse=True)
-    return [Warned(PASSED_OVER, f"the newer {point}, is passed over: {why}") for point, why in ordered]
+    return [Warned(PASSED_OVER, f"the newer {point}, is skipped: {why}") for point, why in ordered]
 
 
 def bounded(warnings: Iterable[Warned]) -> tuple[Warned, ...]:
@@ -365,7 +366,7 @@ def bounded(warnings: Iterable[Warned]) -> tuple[Warned, ...]:
     found = tuple(dict.fromkeys(warnings))
     if len(found) <= MOST_WARNINGS:
         return found
-    more = f"{len(found) - MOST_WARNINGS + 1} more newer backups are passed over; `cinderbank bank ls` lists them"
+    more = f"{len(found) - MOST_WARNINGS + 1} more newer backups are skipped; `cinderbank bank list` lists them"
     return (*found[: MOST_WARNINGS - 1], Warned(PASSED_OVER, more))
 
 
@@ -373,7 +374,7 @@ def needs_key(locked: Point, older: str) -> InvalidSpec:
     """The error that stops a restore. `older` says how to restore the older data all the same."""
     assert locked.unreadable is not None
     return InvalidSpec(
-        f"the newer {locked}, may match, and needs a key: {locked.unreadable.message}. To restore older data"
-        f" without that key, {older}",
+        f"the newer {locked}, may match, and needs an encryption key: {locked.unreadable.message}. To restore older"
+        f" data without that key, {older}",
         reason=locked.unreadable.reason,
     )

@@ -51,7 +51,7 @@ def open_session(
     `choose_bases` is called only when there is no intent yet: what a session has pinned never changes.
     """
     if state.has_tomb(store, site, backup_id) or state.read_seal(store, site, backup_id):
-        raise _broken(backup_id, "it was closed before")
+        raise _broken(backup_id, "it was already closed")
     known = state.read_intent(store, site, backup_id)
     if known is None:
         intent = Intent(volume_id, choose_bases())
@@ -60,7 +60,7 @@ def open_session(
             return
         known = state.read_intent(store, site, backup_id)
     if known is None or known.volume_id != volume_id:
-        raise _broken(backup_id, f"its intent is not of volume {volume_id}")
+        raise _broken(backup_id, f"its intent does not belong to volume {volume_id}")
 
 
 def seal(
@@ -138,7 +138,7 @@ def _require_pins(store: ObjectStore, key: SealKey, intent_id: str | None) -> No
     if intent is None:
         raise _broken(key.backup_id, "its intent is gone")
     if intent_id not in (None, intent.intent_id):
-        why = "its intent was lost, and written again after it had borrowed chunks"
+        why = "its intent was lost, and written again after it had reused chunks"
         raise _broken(key.backup_id, why)
     if state.has_tomb(store, *key.session):
         raise _broken(key.backup_id, "it was deleted in the meantime")
@@ -150,7 +150,7 @@ def _manifest_body(key: SealKey, name: str, digest: str, body: bytes | None) -> 
         raise _broken(key.backup_id, "its manifest is gone")
     if object_digest(body) != digest:
         # This happens only where the store ignores If-None-Match: another attempt has written its manifest since.
-        raise DataCorrupt(f"{name}: was overwritten while it was sealed; make a new backup")
+        raise DataCorrupt(f"{name}: was overwritten while it was being committed; make a new backup")
     return body
 
 
@@ -158,11 +158,11 @@ def _prove(store: ObjectStore, key: SealKey, digest: str) -> Seal:
     """Check that seal and manifest are stored, and that there is no tombstone (W6). Returns the stored seal."""
     found = state.read_seal(store, *key)
     if found is None:
-        raise _broken(key.backup_id, "its seal is gone")
+        raise _broken(key.backup_id, "its commit record is gone")
     if not found.is_ok:
-        raise _broken(key.backup_id, "a collection has ended it")
+        raise _broken(key.backup_id, "garbage collection has ended it")
     if found.seal.manifest_digest != digest:
-        raise DataCorrupt(f"{layout.seal(*key)}: seals manifest {found.seal.manifest_digest}, not {digest}")
+        raise DataCorrupt(f"{layout.seal(*key)}: commits manifest {found.seal.manifest_digest}, not {digest}")
     name = layout.manifest(*key)
     body = redundancy.read(store, name, MAX_MANIFEST_BYTES, partial(_manifest_body, key, name, digest))
     if body is None:

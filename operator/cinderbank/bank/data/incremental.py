@@ -98,7 +98,7 @@ def open_base(
         listing.prefetch(manifest.sessions)
         return Base(reader, geometry, known_damage(store, frozenset(manifest.sessions)), listing)
     except UNREADABLE as error:
-        log.warning("backup %s cannot be a base: %s", ref.backup_id, error.message)
+        log.warning("backup %s cannot be the base of an incremental backup: %s", ref.backup_id, error.message)
         return None
 
 

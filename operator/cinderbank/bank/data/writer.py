@@ -287,7 +287,7 @@ class BackupWriter:
         earlier = manifests.parse(found, key, self.keys)
         ours = manifest.hash_key, description.content_hash
         if stored or (earlier.hash_key, earlier.description.content_hash) != ours:
-            raise DataCorrupt(f"{key} exists, and describes another content than this attempt read")
+            raise DataCorrupt(f"{key} exists, and describes different content than this attempt read")
         return earlier
 
     def _read_back(self, parts: Sequence[PartRef]) -> ContentSummary:
@@ -473,7 +473,7 @@ class Resumption:
         plain = bytes(self._envelope.decode(body, plain_bytes, key))
         document = Fields.parse(plain[:JOURNAL_HEADER_BYTES], key, JOURNAL_NAME)
         if document.hex("source", 64) != self._source.digest():
-            raise DataCorrupt(f"{key}: is of another source")
+            raise DataCorrupt(f"{key}: belongs to another source")
         entries: list[Entry] = []
         for number in range(document.integer("entries", 1, JOURNAL_ENTRIES)):
             offset = JOURNAL_HEADER_BYTES + number * width
@@ -481,7 +481,7 @@ class Resumption:
             is_next = entry.index > entries[-1].index if entries else entry.index == first
             owners = {(entry.session, entry.attempt), *(each[:2] for each in entry.packs)}
             if not is_next or entry.is_hole or owners != {(0, attempt)} or len(entry.packs) > 1:
-                raise DataCorrupt(f"{key}: entry of chunk {entry.index} is not at its place")
+                raise DataCorrupt(f"{key}: entry of chunk {entry.index} is at the wrong position")
             entries.append(entry)
         return entries
 

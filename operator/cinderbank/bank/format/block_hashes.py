@@ -92,7 +92,7 @@ def decode_rows(envelope: Envelope, body: bytes, geometry: Geometry, key: str) -
     """Return the rows by name. Raises as `Envelope.decode`."""
     plain, step = bytes(envelope.hashed(body, most_bytes(geometry), key, Holds.BLOCK_HASHES)), _row_bytes(geometry)
     if len(plain) % step:
-        raise DataCorrupt(f"{key}: {len(plain)} bytes are no rows of {step}")
+        raise DataCorrupt(f"{key}: {len(plain)} bytes cannot be divided into rows of {step}")
     rows = {}
     for start in range(0, len(plain), step):
         name, row_key, *sizes = _HEAD.unpack_from(plain, start)

@@ -140,7 +140,7 @@ class Envelope:
         """Return what `with_hash` was given. Raises as `decode`."""
         plain = memoryview(self.decode(body, most_bytes, key, may_be_less=True, holds=holds))
         if digest(plain[:-HASH_BYTES]) != plain[-HASH_BYTES:]:
-            raise DataCorrupt(f"{key}: does not have the hash that it ends with")
+            raise DataCorrupt(f"{key}: does not match the hash at its end")
         return plain[:-HASH_BYTES]
 
     def compress(self, plain: Buffer) -> bytes:
@@ -213,7 +213,7 @@ class Envelope:
             claimed = zstandard.get_frame_parameters(payload).content_size
             # The decompressor allocates the size that the frame claims, so that is compared first.
             if claimed != plain_bytes:
-                raise DataCorrupt(f"{key}: zstd frame does not claim {plain_bytes} bytes")
+                raise DataCorrupt(f"{key}: zstd frame does not declare {plain_bytes} bytes")
             plain = self._decompressor.decompress(payload, allow_extra_data=False)
         except zstandard.ZstdError as error:
             raise DataCorrupt(f"{key}: zstd frame is damaged: {error}") from error

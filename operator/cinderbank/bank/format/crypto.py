@@ -162,8 +162,8 @@ def parse_kek(content: bytes, where: str) -> KeyEncryptionKey:
         why = "is not random: a password or a pattern cannot be used as a key"
     if why:
         raise InvalidSpec(
-            f"{where} {why}. An encrypted bank opens only with a key that it was given; for a new bank, make one with"
-            " `cinderbank bank key generate FILE`",
+            f"{where} {why}. An encrypted bank opens only with a key that it was given; for a new bank, create one"
+            " with `cinderbank bank key generate FILE`",
             reason="BankKeyInvalid",
         )
     return KeyEncryptionKey(secret)
@@ -350,8 +350,8 @@ def _of_another_bank(key: str, its_id: str, our_id: str) -> InvalidSpec:
     a copy arrived."""
     return InvalidSpec(
         f"{key} belongs to bank {its_id}, but bank.json here to bank {our_id}: encrypted backups can be read in their"
-        f" own bank only. They are not lost, so delete none of them: copy bank {its_id} to an empty place, including"
-        " its bank.json, before anything opens a bank there (docs/banks.md)",
+        f" own bank only. They are not lost, so delete none of them: copy bank {its_id} to an empty location,"
+        " including its bank.json, before anything opens a bank there (docs/banks.md)",
         reason=OTHER_BANK,
     )
 
@@ -409,8 +409,9 @@ def key_missing(store: ObjectStore, what: str) -> InvalidSpec:
     """Return the error for encrypted data without a configured key; `what` names the data. It lists the KEKs that open
     the bank."""
     return InvalidSpec(
-        f"{what} is encrypted, but no key is configured; the bank at {store.where()} is opened by "
-        f"key(s) {named(list_keys(store).kek_ids)}: name a Secret with one of them in the BackupBank's "
-        "spec.encryption.keySecretRef, or its file in keyFiles of the bank file or URL (file:///PATH?keyFiles=FILE)",
+        f"{what} is encrypted, but no key is configured; the bank at {store.where()} is opened by key(s)"
+        f" {named(list_keys(store).kek_ids)}: name a Secret with one of them in the BackupBank's"
+        " spec.encryption.keySecretRef, or its file in keyFiles of the bank configuration file or URL"
+        " (file:///PATH?keyFiles=FILE)",
         reason="BankKeyMissing",
     )

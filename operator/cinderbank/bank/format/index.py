@@ -318,7 +318,7 @@ def _entry(fields: tuple[Any, ...], geometry: Geometry, expected_index: int, ses
         raise Unsupported(f"{where}: entry {index} uses a feature that is not known; use a newer cinderbank")
     if flags & FLAG_HOLE:
         if hash_ != _NO_HASH or allocation or stored or session or attempt or pack or reserved or any(patches):
-            raise DataCorrupt(f"{where}: entry {index} is a hole and holds something")
+            raise DataCorrupt(f"{where}: entry {index} is a hole but is not empty")
         return hole(index)
     if not allocation or not attempt or session >= sessions:
         raise DataCorrupt(f"{where}: entry {index} has no data, no attempt or no such session")

@@ -103,14 +103,14 @@ def decode_pack(envelope: Envelope, body: bytes, most_bytes: int, key: str) -> d
     def take(length: int) -> bytes:
         nonlocal rest
         if length > len(rest):
-            raise DataCorrupt(f"{key}: a patch ends behind the end of the pack")
+            raise DataCorrupt(f"{key}: a patch ends beyond the end of the pack")
         taken, rest = bytes(rest[:length]), rest[length:]
         return taken
 
     while rest:
         index, digest, chunk_shift, block_shift, count = _HEAD.unpack(take(_HEAD.size))
         if index in found or len(found) == GROUP_CHUNKS or not 1 <= count <= MOST_PATCHES:
-            raise DataCorrupt(f"{key}: the patch of chunk {index} is one too many, or lies on {count} objects")
+            raise DataCorrupt(f"{key}: the patch of chunk {index} is one too many, or is based on {count} objects")
         try:
             sizes = Geometry(1, 1 << chunk_shift, 1, 1 << block_shift)
         except DataCorrupt as error:
@@ -128,7 +128,7 @@ def _below(packed: bytes, key: str) -> Below:
     name, attempt, number = _BELOW.unpack(packed)
     backup_id = name.decode("ascii", "replace")
     if not layout.is_backup_id(backup_id) or not attempt:
-        raise DataCorrupt(f"{key}: a patch lies on an object that cannot exist")
+        raise DataCorrupt(f"{key}: a patch is based on an object that cannot exist")
     return Below(BackupId(backup_id), attempt, number)
 
 

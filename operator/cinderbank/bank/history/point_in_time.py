@@ -152,7 +152,7 @@ class View(Forwarding, ABC):
         raise self._read_only()
 
     def _read_only(self) -> Forbidden:
-        return Forbidden(f"the bank at {self.where()} can only be read; leave out `at`", reason="BankReadOnly")
+        return Forbidden(f"the bank at {self.where()} is read-only; leave out `at`", reason="BankReadOnly")
 
 
 class Originals(View):
@@ -211,7 +211,9 @@ class PointInTimeStore(View):
         """Raises InvalidSpec for a time in the future."""
         super().__init__(store)
         if at > now + SKEW:
-            raise InvalidSpec(f"at: {shown(at)} is in the future; give a time before the damage, in UTC or with a zone")
+            raise InvalidSpec(
+                f"at: {shown(at)} is in the future; give a time before the damage, in UTC or with a time zone"
+            )
         self.at = at
         self.originals = Originals(store)
         self._was_sealed = lru_cache(maxsize=4096)(self._look_for_seal)

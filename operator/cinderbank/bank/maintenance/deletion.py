@@ -319,7 +319,7 @@ def delete(store: ObjectStore, site: str, backup_id: BackupId, keys: Keyring | N
     except StoreFull:
         return True
     except (Conflict, DataCorrupt, Unsupported, InvalidSpec) as error:
-        log.info("backup %s is deleted, its space is left to maintenance: %s", backup_id, error)
+        log.info("backup %s is deleted; maintenance will free its space: %s", backup_id, error)
         return True
 
 
@@ -350,7 +350,7 @@ def discard(store: ObjectStore, site: str, backup_id: BackupId, keys: Keyring | 
     batches = [list(islice(rows, BATCH_KEYS)) for _ in range(BATCHES_PER_CALL)]
     tomb = _read_tomb(store, site, backup_id)
     if tomb is None and key is not None and state.is_sealed_ok(store, key):
-        raise BrokenInvariant(f"backup {backup_id} is sealed; it can be deleted, not discarded")
+        raise BrokenInvariant(f"backup {backup_id} is committed; it can be deleted, not discarded")
     if key is None and not batches[0]:
         return True
     name = layout.tomb(site, backup_id)
@@ -366,7 +366,7 @@ def discard(store: ObjectStore, site: str, backup_id: BackupId, keys: Keyring | 
     except StoreFull:
         if key is not None and _may_have_lent(store, key):
             return delete(store, site, backup_id, keys)
-        log.info("session %s is discarded without a tomb: the store is full", backup_id)
+        log.info("session %s is discarded without a tombstone: the store is full", backup_id)
     state.delete_intent(store, site, backup_id)
     for batch in batches:
         delete_or_raise(store, batch)
@@ -452,7 +452,7 @@ def _free(store: ObjectStore, key: SealKey, keys: Keyring | None, *, is_roll_new
     stored = [] if is_roll_new else [each.backup_id for each in known.parts if each.session not in known.tombs]
     needs = judge.needs(volume, [key.backup_id, *stored])
     if needs.kept:
-        log.info("backup %s is deleted, its space stays for now: %s", key.backup_id, needs.kept)
+        log.info("backup %s is deleted, but its space is not freed yet: %s", key.backup_id, needs.kept)
     borrowers = [each for each in needs.live.values() if key.session in each.sessions]
     if key.backup_id not in needs.over or sum(len(backup.parts) for backup in borrowers) > MOST_INDEX_PARTS:
         return True

@@ -153,7 +153,7 @@ def collect(
         unknown = error.reason == Unsupported.default_reason
         collection.report.refusal = JobFailed(
             "BankFormatUnknown" if unknown else error.reason,
-            f"nothing was deleted, because it is not known what is needed: {error.message}",
+            f"nothing was deleted, because it is not known which objects are needed: {error.message}",
             retryable=False,
         )
     return collection.report
@@ -221,7 +221,9 @@ class GarbageCollector:
         if needs.kept == ROLL_NOT_DUE:
             log.info("volume %s of site %s: %s", volume[1], volume[0], needs.kept)
         elif needs.kept and self._is_changing(volume, sessions, known):
-            log.info("volume %s of site %s is left for the next collection: %s", volume[1], volume[0], needs.kept)
+            log.info(
+                "volume %s of site %s is left for the next garbage collection: %s", volume[1], volume[0], needs.kept
+            )
             report.complete = False
         elif needs.kept:
             report.kept.append(KeptVolume(*volume, needs.kept))
@@ -261,7 +263,7 @@ class GarbageCollector:
         began = self._now
         self._ask_clock()
         if is_older(began, self._rules.tombs_kept / 2, self._now):
-            raise Unavailable("this collection was suspended for weeks; collect again", reason="BankUnavailable")
+            raise Unavailable("this garbage collection was suspended for weeks; run it again", reason="BankUnavailable")
 
     def _is_dead(self, moment: datetime | None) -> bool:
         """Return True for a heartbeat that is too old."""
@@ -283,7 +285,7 @@ class GarbageCollector:
                         ended.add(SessionRef(site, BackupId(session)))
                 except (Forbidden, StoreFull, DataCorrupt) as error:
                     # Another site must end it, or somebody must grant a right: continue with the others.
-                    log.info("session %s of site %s stays: %s", session, site, error.message)
+                    log.info("session %s of site %s is kept: %s", session, site, error.message)
                     self.report.kept_dead_sessions += 1
             stale += [row.key for row in beats.values() if self._is_dead(row.last_modified)]
         return ended, stale
@@ -354,7 +356,7 @@ class GarbageCollector:
         sweeper = Sweeper(self._store)
         for session, deletable in plan.deletable.items():
             log.info(
-                "collecting %d objects of session %s of site %s: %s",
+                "deleting %d objects of session %s of site %s: %s",
                 deletable.objects,
                 session.backup_id,
                 session.site,

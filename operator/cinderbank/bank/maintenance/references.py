@@ -108,7 +108,7 @@ def _entries(body: Buffer, first: int, backup: LiveBackup, key: str) -> tuple[Nu
     Unsupported."""
     rows = columns(body, backup.geometry.entry_bytes)
     if not np.array_equal(rows["index"], np.arange(first, first + len(rows), dtype=np.uint32)):
-        raise DataCorrupt(f"{key}: an entry is not at its place")
+        raise DataCorrupt(f"{key}: an entry is at the wrong position")
     has_unknown = not backup.geometry.block_bytes and np.any(rows["pack"] | rows["reserved"])
     if has_unknown or np.any(rows["flags"] > FLAG_HOLE):
         raise Unsupported(f"{key}: an entry uses a feature that is not known; use a newer cinderbank")
@@ -344,7 +344,7 @@ class ReferenceScanner:
                 self._inventory.rolls.setdefault(volume, {})[layout.roll(volume[0], min(deleted), volume[1])] = roll
                 return roll
             except (StoreFull, Forbidden) as error:
-                log.info("a roll is not written: %s", error.message)
+                log.info("a deletion record could not be written: %s", error.message)
         return make_roll(self._store, *volume, deleted)[0]
 
     def _is_of_first_release(self, session: SessionRef) -> bool:
@@ -404,7 +404,9 @@ class ReferenceScanner:
         site."""
         for site, reader in sorted(self._inventory.intents):
             if self._inventory.intents[(site, reader)] is None and layout.is_uuid(reader):
-                return f"the pin of reader {reader} of site {site} cannot be read; it ends a day after its reader"
+                return (
+                    f"the pin of reader {reader} of site {site} cannot be read; it expires a day after its reader stops"
+                )
         return ""
 
     def _unaccounted(
@@ -431,12 +433,12 @@ class ReferenceScanner:
             intent = self._inventory.intents[(site, session)]
             if intent is None:
                 return (
-                    f"the intent of session {session} of site {site} cannot be read. If its backup does not run any"
-                    f" more, `cinderbank bank delete {session} --site {site} --yes` deletes the session"
+                    f"the intent of session {session} of site {site} cannot be read. If its backup is no longer"
+                    f" running, `cinderbank bank delete {session} --site {site} --yes` deletes the session"
                 )
             lost = [base.backup_id for base in intent.bases if base.backup_id not in found.live]
             return (
-                f"session {session} borrows from backup {lost[0]}, which cannot be read. " + ways_out(site, lost[0])
+                f"session {session} reuses chunks of backup {lost[0]}, which cannot be read. " + ways_out(site, lost[0])
                 if lost
                 else ""
             )
@@ -449,14 +451,14 @@ class ReferenceScanner:
 
 def _not_known(volume: Volume, session: BackupId) -> str:
     return (
-        f"it is not known what backup {session} of volume {volume[1]} at site {volume[0]} needs: it was lost,"
+        f"it is not known which chunks backup {session} of volume {volume[1]} at site {volume[0]} needs: it was lost,"
         f" or is not copied yet. If the bank is not being copied: {ways_out(volume[0], session)}"
     )
 
 
 def _no_roll(volume: Volume, session: BackupId) -> str:
     return (
-        f"backup {session} of volume {volume[1]} at site {volume[0]} was deleted, and its roll, the list of"
+        f"backup {session} of volume {volume[1]} at site {volume[0]} was deleted, and its deletion record, the list of"
         " backups that may need its chunks, is missing: it was lost, or is not copied yet. If the bank is not being"
         f" copied, {REPAIR} writes it again"
     )

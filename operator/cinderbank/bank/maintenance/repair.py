@@ -253,7 +253,7 @@ class CopiesCompared:
             if seal.state != SEAL_OK:
                 raise DataCorrupt(f"{name}: is VOID, but its other copy is not")
             if of_manifest and seal.manifest_digest not in of_manifest:
-                raise DataCorrupt(f"{name}: contains the seal of another backup")
+                raise DataCorrupt(f"{name}: contains the commit record of another backup")
             digests.add(seal.manifest_digest)
             self.sealed[key] = Sealed(key, seal)
 
@@ -324,7 +324,7 @@ class CopiesCompared:
                 yield Defect(Kind.UNCHECKED, name, problem, backup, mendable=False)
             return
         if whole is None and layout.parse_wrapped_key(name) and (damage := next(filter(None, bad.values()), None)):
-            problem = f"no copy of {name} can be read; bring one back from a copy of the bank: {damage.message}"
+            problem = f"no copy of {name} can be read; restore one from a copy of the bank: {damage.message}"
             yield Defect(Kind.UNCHECKED, name, problem, mendable=False)
         if whole is None or not bad:
             return
@@ -350,7 +350,7 @@ class CopiesCompared:
 
 def _require_digest(name: str, digest: str, body: bytes) -> bytes:
     if object_digest(body) != digest:
-        raise DataCorrupt(f"{name}: is not the sealed one")
+        raise DataCorrupt(f"{name}: does not match the commit record")
     return body
 
 
@@ -358,9 +358,10 @@ def _voided(key: SealKey) -> Defect:
     """It is not sealed again: a collection of version 0.1.0 may be deleting it, whatever is written now."""
     which = f"{key.backup_id} FILE --site {key.site}"
     problem = (
-        f"{key.backup_id} of site {key.site} has a manifest, but cinderbank 0.1.0 found no seal and ended"
-        f" it; it may be a backup whose seal was lost. `cinderbank bank export {which} --salvage` writes what is left of"
-        f" it. Its chunks are kept until `cinderbank bank delete {key.backup_id} --site {key.site} --yes` deletes it"
+        f"{key.backup_id} of site {key.site} has a manifest, but cinderbank 0.1.0 found no commit record and ended it;"
+        f" it may be a backup whose commit record was lost. `cinderbank bank export {which} --salvage` writes what is"
+        f" left of it. Its chunks are kept until `cinderbank bank delete {key.backup_id} --site {key.site} --yes`"
+        " deletes it"
     )
     return Defect(Kind.SEAL, layout.manifest(*key), problem, key, mendable=False)
 
@@ -450,9 +451,9 @@ class Repair:
                 # It may have ended between two listings.
                 if not state.seal_state(self._store, key) and not state.has_tomb(self._store, site, session):
                     problem = (
-                        f"backup {session} of volume {volume_id} at site {site} was not deleted, but nothing is left of"
-                        " it. If the bank is being copied, wait until the copy is complete. Else bring its objects"
-                        f" back, or give it up with `cinderbank bank delete {session} --site {site} --yes`"
+                        f"backup {session} of volume {volume_id} at site {site} was not deleted, but nothing is left"
+                        " of it. If the bank is being copied, wait until the copy is complete. Otherwise restore its"
+                        f" objects, or delete it with `cinderbank bank delete {session} --site {site} --yes`"
                     )
                     yield Defect(Kind.UNKNOWN, layout.seal(*key), problem, key, mendable=False)
 
@@ -507,7 +508,9 @@ class Repair:
             try:
                 needs = needs or judge.needs(volume, sessions)
             except (InvalidSpec, Unsupported) as error:
-                problem = f"backup {session} of site {site} has no seal, and cannot be checked: {error.message}"
+                problem = (
+                    f"backup {session} of site {site} has no commit record, and cannot be checked: {error.message}"
+                )
                 name = layout.manifest(site, session, volume_id)
                 yield Defect(Kind.UNCHECKED, name, problem, key, mendable=False)
                 continue
@@ -538,21 +541,21 @@ class Repair:
                 or self._not_kept(key, manifest, needs)
             )
         except (InvalidSpec, Unsupported) as error:
-            problem = f"{name} has no seal, and cannot be checked: {error.message}"
+            problem = f"{name} has no commit record, and cannot be checked: {error.message}"
             return Defect(Kind.UNCHECKED, name, problem, key, mendable=False)
         except DataCorrupt as error:
             why = error.message
         where = f"{key.backup_id} of site {key.site}"
         if why:
             problem = (
-                f"{where} has a manifest but no seal, and cannot be restored as a backup: {why}. `cinderbank bank"
-                f" export {key.backup_id} FILE --site {key.site} --salvage` writes what is left of it; make a new"
+                f"{where} has a manifest but no commit record, and cannot be restored as a backup: {why}. `cinderbank"
+                f" bank export {key.backup_id} FILE --site {key.site} --salvage` writes what is left of it; make a new"
                 f" backup, and delete this one with `cinderbank bank delete {key.backup_id} --site {key.site} --yes`"
             )
             return Defect(Kind.SEAL, name, problem, key, mendable=False)
         if self.mends and not self._seal(key, manifest, digest):
             return None
-        problem = f"backup {where} is complete, but has no seal; {REPAIR} writes it again"
+        problem = f"backup {where} is complete, but has no commit record; {REPAIR} writes it again"
         return Defect(Kind.SEAL, name, problem, key)
 
     def _missing(self, key: SealKey, manifest: Manifest) -> str:
@@ -578,7 +581,7 @@ class Repair:
         for lender in sorted(lenders - over):
             lending = SealKey(key.site, lender, key.volume_id)
             if lending.session in self._known.tombs and lending not in self._known.voided:
-                return f"backup {lender}, which it borrows from, was just deleted; run the repair again"
+                return f"backup {lender}, whose chunks it reuses, was just deleted; run the repair again"
         if not lenders & over:
             return ""
         if needs.kept:
@@ -597,7 +600,10 @@ class Repair:
                     live = mark(self._store, self._keys, members, window)
                 place = np.array([number], np.uint32)
                 if not live.holds(ref.session, ref.attempt, place).all():
-                    return f"it borrows from backup {ref.backup_id}, whose deletion did not know of this one"
+                    return (
+                        f"it reuses chunks of backup {ref.backup_id}, whose deletion did not take this backup into"
+                        " account"
+                    )
         return ""
 
     def _seal(self, key: SealKey, manifest: Manifest, digest: str) -> bool:
@@ -646,9 +652,9 @@ class Repair:
         yield Defect(
             Kind.ROLL,
             name,
-            f"backup {session} of volume {volume_id} at site {site} was deleted, and its roll, the list of backups that"
-            f" may need its chunks, is missing, so none of them is deleted; if the bank is complete (it is not being"
-            f" copied), {REPAIR} writes it again",
+            f"backup {session} of volume {volume_id} at site {site} was deleted, and its deletion record, the list of"
+            " backups that may need its chunks, is missing, so none of them is deleted; if the bank is complete (it"
+            f" is not being copied), {REPAIR} writes it again",
         )
 
     def _readers(self, alive: set[tuple[str, str]]) -> Iterator[Defect]:
@@ -662,7 +668,7 @@ class Repair:
             yield Defect(
                 Kind.MARK,
                 name,
-                f"{name} cannot be read, and its reader gave no heartbeat for a day; {REPAIR} deletes it",
+                f"{name} cannot be read, and its reader has sent no heartbeat for a day; {REPAIR} deletes it",
             )
 
     @staticmethod
@@ -681,8 +687,8 @@ class Repair:
         return Defect(
             Kind.UNKNOWN,
             layout.session_chunks_prefix(site, backup_id),
-            f"session {backup_id} of site {site} has stored objects, but neither seal nor manifest. If the bank is"
-            f" being copied, wait until the copy is complete. `cinderbank bank export {backup_id} FILE"
+            f"session {backup_id} of site {site} has stored objects, but neither a commit record nor a manifest. If"
+            f" the bank is being copied, wait until the copy is complete. `cinderbank bank export {backup_id} FILE"
             f" {options} --salvage` writes what is left of it; `cinderbank bank delete {backup_id} {options} --yes`"
             " deletes it",
             key,

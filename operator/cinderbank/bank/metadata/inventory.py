@@ -100,7 +100,7 @@ def _read_roll(store: ObjectStore, name: str) -> DeletionRecord | None:
     try:
         return redundancy.read(store, name, MAX_ROLL_BYTES, partial(DeletionRecord.parse, where=name))
     except DataCorrupt as error:
-        log.warning("a roll cannot be read, so the chunks that it covers are kept: %s", error.message)
+        log.warning("a deletion record cannot be read, so the chunks that it covers are kept: %s", error.message)
         return None
 
 

@@ -56,8 +56,8 @@ EPOCH_SECONDS = 90 * 24 * 3600
 all KEKs that unwrap the current one are configured: otherwise a recovery key kept in a safe could not open new backups,
 and nobody would notice."""
 IF_IT_HAD_NO_KEY = (
-    "If the bank never had a key, a thief has added this one: `cinderbank restore` and `cinderbank bank copy` with a bank"
-    " file and --at read plain backups without it"
+    "If the bank never had a key, an attacker has added this one: `cinderbank restore` and `cinderbank bank copy`"
+    " with a bank configuration file and --bucket-time read unencrypted backups without it"
 )
 
 
@@ -129,7 +129,7 @@ class Keyring:
     def _withheld(name: str, why: str) -> DataWithheld:
         return DataWithheld(
             f"{why}. The data that it encrypts can be read again once keys/{name}/ is restored from a copy, or from"
-            " versions of the store: until then delete nothing"
+            " older object versions: until then delete nothing"
         )
 
     def _wrong(self, name: str) -> InvalidSpec | DataCorrupt:
@@ -137,9 +137,9 @@ class Keyring:
         if not there:
             return self._withheld(name, f"data key {name} is not in the bank at {self.store.where()}")
         return InvalidSpec(
-            f"data key {name} of the bank at {self.store.where()} is opened by key(s) {named(there)}, "
-            f"the configured one(s) are {named(kek.id for kek in self.keks)}: configure one of the "
-            "former, or let somebody who has one run `cinderbank bank key add`",
+            f"data key {name} of the bank at {self.store.where()} is opened by key(s) {named(there)}, the configured"
+            f" one(s) are {named(kek.id for kek in self.keks)}: configure one of the former, or ask someone who has"
+            " one to run `cinderbank bank key add`",
             reason="BankKeyWrong",
         )
 
@@ -264,10 +264,10 @@ class Keyring:
         """Return the error for a keyring whose KEKs were all removed."""
         listing = list_keys(self.store)
         return InvalidSpec(
-            f"key(s) {named(kek.id for kek in self.keks)} were removed from the bank at "
-            f"{self.store.where()}, and a removed key cannot be added again; configure one that opens the bank "
-            f"({named(listing.kek_ids - listing.retired)}), or make one with `cinderbank bank key generate FILE`"
-            " and let somebody who has a key that opens it run `cinderbank bank key add FILE`",
+            f"key(s) {named(kek.id for kek in self.keks)} were removed from the bank at {self.store.where()}, and a"
+            " removed key cannot be added again; configure one that opens the bank"
+            f" ({named(listing.kek_ids - listing.retired)}), or create one with `cinderbank bank key generate FILE`"
+            " and ask someone who has a working key to run `cinderbank bank key add FILE`",
             reason="BankKeyRetired",
         )
 
@@ -418,8 +418,8 @@ def add_kek(keys: Keyring, kek: KeyEncryptionKey) -> int:
     listing = list_keys(keys.store)
     if kek.id in listing.retired:
         raise InvalidSpec(
-            f"key {kek.id} was removed from the bank at {keys.store.where()}, and a removed key cannot "
-            "be added again; make a new one with `cinderbank bank key generate FILE`",
+            f"key {kek.id} was removed from the bank at {keys.store.where()}, and a removed key cannot be added again;"
+            " create a new one with `cinderbank bank key generate FILE`",
             reason="BankKeyRetired",
         )
     wider = keys.holding([*keys.keks, kek])
@@ -480,7 +480,7 @@ def replace_kek(keys: Keyring, old_id: str, new: KeyEncryptionKey) -> int:
     _known(keys.store, old_id)
     if new.id == old_id:
         raise InvalidSpec(
-            f"key {old_id} cannot replace itself; make a new one with `cinderbank bank key generate FILE`",
+            f"key {old_id} cannot replace itself; create a new one with `cinderbank bank key generate FILE`",
             reason="BankKeyInUse",
         )
     count = add_kek(keys, new)

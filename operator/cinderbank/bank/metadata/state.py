@@ -127,7 +127,7 @@ def seal_key(store: ObjectStore, site: str, backup_id: str) -> SealKey | None:
         keys = (layout.parse_seal(layout.first(row.key)) for row in bounded(store, place, MAX_SEAL_KEYS))
         found = set(filter(None, keys))
         if len(found) > 1:
-            raise DataCorrupt(f"backup {backup_id} of site {site} has {len(found)} seals")
+            raise DataCorrupt(f"backup {backup_id} of site {site} has {len(found)} commit records")
         if found:
             return found.pop()
     return None
@@ -217,7 +217,9 @@ def read_manifest(
     def parse(body: bytes) -> tuple[Manifest, str]:
         digest = object_digest(body)
         if sealed_digest not in (None, digest):
-            raise DataCorrupt(f"backup {backup_id} of site {site}: the manifest is not the one that its seal names")
+            raise DataCorrupt(
+                f"backup {backup_id} of site {site}: the manifest is not the one that its commit record names"
+            )
         return _own_manifest(store, body, SealKey(site, backup_id, volume_id), keys), digest
 
     return redundancy.read(store, layout.manifest(site, backup_id, volume_id), max_bytes, parse)
@@ -253,7 +255,7 @@ def sealed_manifest(
             raise
         read = read_manifest(store, *key, keys, max_bytes, other.manifest_digest)
     if read is None:
-        raise DataCorrupt(f"backup {key.backup_id} of site {key.site} is sealed, but has no manifest")
+        raise DataCorrupt(f"backup {key.backup_id} of site {key.site} is committed, but has no manifest")
     refuse_plain(read[0], keys)
     return read[0]
 
@@ -273,10 +275,9 @@ def refuse_plain(manifest: Manifest, keys: Keyring | None) -> None:
         return
     about = manifest.description
     raise InvalidSpec(
-        f"backup {about.backup_id} of site {about.site} is not encrypted, but this bank has a key. If it"
-        " was made before the bank got its key, set spec.encryption.plainBackups: Readable of the"
-        " BackupBank (plainBackups: true in a bank file); otherwise somebody with write access to the bucket"
-        " has put it there",
+        f"backup {about.backup_id} of site {about.site} is not encrypted, but this bank has an encryption key. If it"
+        " was made before the bank got its key, set spec.encryption.plainBackups: Readable of the BackupBank"
+        " (plainBackups: true in a bank file); otherwise somebody with write access to the bucket has put it there",
         reason="BankPlainBackup",
     )
 
@@ -290,8 +291,8 @@ def why_not_ours(key: str, keys: object | None, *, encrypted: bool) -> str:
     if encrypted or keys is None:
         return ""
     return (
-        f"{key} is not encrypted, but this bank has a key: it is not accepted as part of this backup. If the bank"
-        " got its key while this backup ran, make a new backup; otherwise somebody with write access to the"
+        f"{key} is not encrypted, but this bank has an encryption key: it is not accepted as part of this backup. If"
+        " the bank got its key while this backup ran, make a new backup; otherwise somebody with write access to the"
         " bucket has put it there"
     )
 
@@ -465,7 +466,7 @@ def _observe_sealed(store: ObjectStore, sealed: Sealed, keys: Keyring | None, fa
             if body is None or not is_sealed_one:
                 there = "no manifest" if body is None else "another manifest"
                 raise DataCorrupt(
-                    f"backup {key.backup_id} of site {key.site} is sealed, but {there} is stored at its key"
+                    f"backup {key.backup_id} of site {key.site} is committed, but {there} is stored at its key"
                 )
             _own_manifest(store, body, key, keys)
     except DataCorrupt as error:
@@ -493,7 +494,7 @@ def _sealed_body(store: ObjectStore, name: str, sealed_digest: str) -> bytes | N
     def take(body: bytes) -> bytes:
         found.append(body)
         if object_digest(body) != sealed_digest:
-            raise DataCorrupt(f"{name}: is not the one that the seal names")
+            raise DataCorrupt(f"{name}: is not the one that the commit record names")
         return body
 
     try:

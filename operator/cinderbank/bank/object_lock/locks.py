@@ -143,7 +143,11 @@ class LockingKeys(Forwarding):
                 except Forbidden:
                     if self._lock:
                         raise
-                    log.warning("these S3 keys may not lock %s; run `cinderbank bank lock --run` with others", key)
+                    log.warning(
+                        "these S3 credentials are not permitted to lock %s; run `cinderbank bank lock --run` with"
+                        " other credentials",
+                        key,
+                    )
         # Without the setting, the last version gets the default retention of the bucket, which may be longer.
         return self.inner.put_locked(key, body, wanted, if_absent) if wanted else self.inner.put(key, body, if_absent)
 
@@ -297,7 +301,10 @@ def extend(store: VersionedStore, version: Version, wanted: Retention) -> None:
         return
     if found is not None and found.mode is wanted.mode:
         # Writing it again would store the whole volume once more in each generation, where nobody can delete it.
-        why = f"the lock of {version.key} may not be extended to {wanted.until:%Y-%m-%d}, as under a policy for fewer days"
+        why = (
+            f"the lock of {version.key} may not be extended to {wanted.until:%Y-%m-%d}, for example because the S3"
+            " policy allows fewer days"
+        )
         raise _cannot_lock(store, why)
     # A lock cannot change its mode, but a new version with the same bytes can have any.
     body = store.get_version(version, version.size_bytes)
@@ -449,7 +456,7 @@ class AttemptLocks:
 def require_enabled(store: ObjectStore) -> None:
     """Raise Unsupported (BankCannotLock) unless the bucket has object lock; Forbidden if we may not ask."""
     if not (isinstance(store, VersionedStore) and store.bucket_lock().is_enabled):
-        raise _cannot_lock(store, "object lock is not enabled for the bucket, or the store does not have it")
+        raise _cannot_lock(store, "S3 Object Lock is not enabled for the bucket, or the store does not support it")
 
 
 def require_locking(store: ObjectStore, site: str, lock: Lock, now: datetime, *, tries: bool = False) -> None:
@@ -487,7 +494,7 @@ def _is_refusal(error: CinderbankError) -> bool:
 
 def _cannot_lock(store: ObjectStore, why: str) -> Unsupported:
     return Unsupported(
-        f"the bank at {store.where()} cannot lock: {why}. Use a bucket that was created with object"
-        " lock, and keys with the rights that `cinderbank bank policy` prints; or remove `lock`",
+        f"the bank at {store.where()} cannot lock objects: {why}. Use a bucket that was created with S3 Object Lock,"
+        " and credentials with the permissions that `cinderbank bank policy` prints; or remove `lock`",
         reason="BankCannotLock",
     )

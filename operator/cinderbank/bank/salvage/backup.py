@@ -81,7 +81,7 @@ class BackupSalvage:
         key = SealKey(left.site, left.backup_id, left.volume_id)
         try:
             if (found := state.read_ok_seal(self._store, *key)) is None:
-                raise DataCorrupt(f"backup {key.backup_id} has no seal")
+                raise DataCorrupt(f"backup {key.backup_id} has no commit record")
             seal = found.seal
         except (DataCorrupt, Unsupported) as error:
             self.problems.append(error.message)
@@ -121,7 +121,7 @@ class BackupSalvage:
         lengths.insert(0, self._loose.chunk_length(backup_id, count - 1) or 0)
         size_bytes = before_last + next((each for each in lengths if 0 < each <= chunk_bytes), chunk_bytes)
         if count != entries:
-            self.problems.append(f"its size is not known; {size_bytes} bytes are a guess")
+            self.problems.append(f"its size is not known; {size_bytes} bytes is an estimate")
         return Geometry(size_bytes, chunk_bytes, part_entries)
 
     def envelope_of_hashes(self) -> Envelope | None:

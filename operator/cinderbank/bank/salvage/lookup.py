@@ -76,15 +76,14 @@ def find_traces_anywhere(store: ObjectStore, backup_id: BackupId, site: str | No
     found = [each for of in sites if (each := find_traces(store, of, backup_id)) is not None]
     if not found:
         raise SourceGone(
-            f"the bank at {store.where()} holds nothing of a backup {backup_id}"
-            f"{'' if site is None else f' of site {site}'};"
-            " `cinderbank bank ls` lists its backups",
+            f"the bank at {store.where()} holds no objects of backup"
+            f" {backup_id}{'' if site is None else f' of site {site}'}; `cinderbank bank list` lists its backups",
             reason="BackupNotFound",
         )
     if len(found) > 1:
         raise SourceGone(
-            f"{len(found)} sites have something of a backup {backup_id}: {', '.join(each.site for each in found)}."
-            " Select one with --site",
+            f"{len(found)} sites have objects of backup {backup_id}: {', '.join(each.site for each in found)}. Select"
+            " one with --site",
             reason="BackupAmbiguous",
         )
     return found[0]

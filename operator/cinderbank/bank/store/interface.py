@@ -228,8 +228,8 @@ class TimedStore:
     def _check(self) -> None:
         if self._now() >= self._ends_at:
             raise OutOfTime(
-                f"the bank at {self._store.where()} was read for {self._seconds:.0f} s, and that was not"
-                " enough: the store is slow, or the bank holds very many objects"
+                f"the bank at {self._store.where()} could not be read within {self._seconds:.0f} s: the store is slow,"
+                " or the bank holds very many objects"
             )
 
     def where(self) -> str:
@@ -273,8 +273,8 @@ def touch(store: ObjectStore, key: str, body: bytes) -> datetime:
         if row.key == key and row.last_modified is not None:
             return row.last_modified
     raise Unavailable(
-        f"the store at {store.where()} does not list an object that was just written, or not when that"
-        " was; a bank needs one cluster with list-after-write",
+        f"the store at {store.where()} does not list an object that was just written, or lists it without a time; a"
+        " bank needs one cluster with list-after-write consistency",
         reason="BankUnavailable",
     )
 

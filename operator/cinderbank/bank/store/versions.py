@@ -25,8 +25,9 @@ NO_IDS = ("null", "")
 SKEW = timedelta(minutes=15)
 """S3 refuses the requests of a site whose clock is further from its own."""
 SEE_THE_PAST = (
-    "If somebody has deleted or overwritten objects, open the bank as it was before: from a snapshot of its directory, or,"
-    " in a bucket with versions, with --at (spec.at of a new BackupBank) and a time from `cinderbank bank history`"
+    "If somebody has deleted or overwritten objects, open an earlier state of the bank: from a snapshot of its"
+    " directory, or, in a versioned bucket, with --bucket-time (spec.at of a new BackupBank) and a time from"
+    " `cinderbank bank history`"
 )
 """For the messages about a bank that is gone or damaged."""
 
@@ -113,8 +114,8 @@ def versioned(store: ObjectStore) -> VersionedStore:
     """Raises Unsupported for a store that has no such requests."""
     if not isinstance(store, VersionedStore):
         raise Unsupported(
-            f"the store at {store.where()} has no versions of objects. Locks, --at and the history of a bank need an S3"
-            " bucket; for a directory, open a snapshot of its file system instead",
+            f"the store at {store.where()} has no object versions. Object Lock, --bucket-time and the history of a"
+            " bank need an S3 bucket; for a directory, open a snapshot of its file system instead",
             reason="BankFeatureMissing",
         )
     return store
@@ -176,8 +177,8 @@ def require_versions(store: VersionedStore) -> None:
     look as if all that was deleted had never existed."""
     if getattr(store, "is_unversioned", bool)():
         raise Unsupported(
-            f"the bucket of {store.where()} keeps no versions, so the bank cannot be read as it was. `cinderbank bank"
-            " check` without `at` shows what is left; the rest can come only from a copy in another bank",
+            f"the bucket of {store.where()} is not versioned, so it has no point-in-time view. `cinderbank bank check`"
+            " without `at` shows what is left; the rest can come only from a copy in another bank",
             reason="BankHasNoVersions",
         )
 

@@ -133,7 +133,10 @@ class Verdict:
 
 PROGRESS_CHUNKS = 256
 MISSING, BAD = "missing", "bad"
-DOUBTED = "a restore drill got other bytes than this backup has; only level full shows whether the bank is at fault"
+DOUBTED = (
+    "a restore drill returned data that differs from this backup; only a check at level full shows whether the bank"
+    " is at fault"
+)
 NAMED_BY = 2
 """When at least this many chunks name a missing data key, the key was lost. A single chunk may be damaged instead: one
 changed bit in its header names another key, which may never have existed."""
@@ -448,7 +451,7 @@ class Checker:
             if self.plan.wanted.site in (None, site) and (key := state.existing(self._store, site, wanted)) is not None
         ]
         if not found:
-            why = f"{self._store.where()} holds no backup {wanted}; `cinderbank bank repair` finds lost seals"
+            why = f"{self._store.where()} holds no backup {wanted}; `cinderbank bank repair` finds lost commit records"
             raise SourceGone(why, reason="BackupNotFound")
         return found
 

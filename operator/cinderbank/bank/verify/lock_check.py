@@ -58,9 +58,10 @@ class LockCheck:
         if lacking is None:
             return None
         problem = (
-            f"backup {key.backup_id} of site {key.site} claims a lock until {shown(claim.retention.until)}, but {lacking}"
-            " has a shorter one or none: the bank was copied without its locks, somebody has ended this one, or has"
-            " overwritten the object (`cinderbank bank history` tells). `cinderbank bank lock --run` locks it again"
+            f"backup {key.backup_id} of site {key.site} should be locked until {shown(claim.retention.until)}, but"
+            f" {lacking} has a shorter lock or none: the bank was copied without its locks, somebody has removed this"
+            " lock, or has overwritten the object (`cinderbank bank history` shows this). `cinderbank bank lock"
+            " --run` locks it again"
         )
         return Defect(Kind.LOCK, lacking, problem, key, mendable=False)
 

@@ -159,8 +159,8 @@ def _move_chunk(store: ObjectStore, site: str, size_bytes: int) -> None:
         store.put(key, (head, rest))
         if store.get(key, size_bytes) != head + rest:
             raise Unsupported(
-                f"the store at {store.where()} returned other bytes than those written, for a chunk of {size_bytes} bytes;"
-                " check the proxies before it",
+                f"the store at {store.where()} returned data that differs from what was written, for a chunk of"
+                f" {size_bytes} bytes; check the proxies in front of it",
                 reason="BankNotConsistent",
             )
 
@@ -175,8 +175,9 @@ def naming_missing_rights(bank: StoredBank) -> Iterator[None]:
         if bank.read_only or error.reason in ("BankNotWritable", "BankInUse"):  # a directory has named the cause
             raise
         raise Forbidden(
-            f"these S3 keys may read but not write: {error.message}. To back up they need s3:PutObject"
-            " and s3:DeleteObject there; to restore only, set accessMode: ReadOnly (in a bank file readOnly: true)",
+            f"these S3 credentials may read but not write: {error.message}. To back up they need s3:PutObject and"
+            " s3:DeleteObject there; to restore only, set accessMode: ReadOnly (in a bank configuration file"
+            " readOnly: true)",
             reason="BankNotWritable",
         ) from error
 
@@ -208,14 +209,14 @@ def _problems(store: ObjectStore, found: StoreCapabilities) -> list[str]:
     problems = []
     if lies:
         problems.append(
-            f"the store at {store.where()} is not consistent: {', '.join(lies)}; a bank needs one "
-            "cluster with read-after-write, not a cache or an asynchronous replica"
+            f"the store at {store.where()} is not consistent: {', '.join(lies)}; a bank needs one cluster with"
+            " read-after-write consistency, not a cache or an asynchronous replica"
         )
     if not found.conditional_put:
         problems.append(
-            f"the store at {store.where()} ignores or refuses If-None-Match: sessions of dead operators "
-            "can be discarded, but not ended by a collection, and an attempt that was taken for dead "
-            "can make its own backup unreadable (docs/how-it-works.md)"
+            f"the store at {store.where()} ignores or refuses If-None-Match: sessions of dead operators can be"
+            " discarded, but not ended by garbage collection, and an attempt that was presumed dead can make its own"
+            " backup unreadable (docs/concurrency.md)"
         )
     return problems
 

@@ -67,8 +67,8 @@ FULL = Refusal(
     StoreFull,
     "BankFull",
     "the store is full",
-    "delete backups, or give the bucket more room (its quota, the account's cap, the disks); backups wait"
-    " until there is room, and restores go on",
+    "delete backups, or give the bucket more space (its quota, the account's cap, the disks); backups wait until"
+    " there is space, and restores continue",
     _codes(
         "QuotaExceeded BucketQuotaExceeded InsufficientQuota InsufficientStorage StorageFull"
         " StorageLimitExceeded StorageQuotaExceeded XMinioAdminBucketQuotaExceeded XMinioStorageFull"
@@ -83,10 +83,10 @@ FULL = Refusal(
 )
 
 CAP = Refusal(
-    "cap used up",
+    "account cap reached",
     Unavailable,
     "BankUnavailable",
-    "a cap of the account on requests or downloads is used up",
+    "the account has reached its cap on requests or downloads",
     "raise it at the provider, or wait until it is reset",
     phrase=_phrase(
         rb"(?:Cannot download file, )?(?:download (?:bandwidth )?or )?transaction (?:\(Class .\) )?cap exceeded"
@@ -110,7 +110,7 @@ CLOCK = Refusal(
     Unavailable,
     "BankUnavailable",
     "the clocks of this node and of the S3 server differ by more than the server allows",
-    "synchronise both with NTP",
+    "synchronize both with NTP",
     _codes("AccessDeniedRequestExpired ExpiredRequest RequestExpired RequestNotYetValid RequestTimeTooSkewed"),
     phrase=_phrase(rb"Request (?:has|is) (?:expired|not valid yet)"),
 )
@@ -120,8 +120,8 @@ TOO_LARGE = Refusal(
     Unsupported,
     "BankObjectTooLarge",
     "an object of this size is refused",
-    "let the proxy or ingress before the store pass bodies of at least 17 MiB (nginx: client_max_body_size,"
-    " ingress-nginx: the annotation proxy-body-size), or make a BackupBank with a smaller spec.chunkSizeMiB",
+    "let the proxy or ingress in front of the store pass bodies of at least 17 MiB (nginx: client_max_body_size,"
+    " ingress-nginx: the annotation proxy-body-size), or create a BackupBank with a smaller spec.chunkSizeMiB",
     _codes("EntityTooLarge MaxMessageLengthExceeded PayloadTooLarge RequestEntityTooLarge"),
     frozenset({413}),
     without_document=True,
@@ -138,10 +138,10 @@ ARCHIVED = Refusal(
 )
 
 ACCOUNT = Refusal(
-    "account stopped",
+    "account suspended",
     Forbidden,
     "BankAccessDenied",
-    "the store has stopped this account or bucket",
+    "the store has suspended this account or bucket",
     "ask the provider; often a bill is unpaid",
     _codes(
         "AccountDisabled AccountNotActivated AccountProblem AccountSuspended AllAccessDisabled"
@@ -151,7 +151,7 @@ ACCOUNT = Refusal(
 )
 
 CREDENTIALS = Refusal(
-    "wrong key",
+    "wrong credentials",
     AuthRefused,
     "BankCredentialsRefused",
     "the S3 credentials were refused",
@@ -204,7 +204,7 @@ SLOW_DOWN = Refusal(
 )
 
 NO_FEATURE = Refusal(
-    "feature not there",
+    "unsupported feature",
     Unsupported,
     "BankFeatureMissing",
     "the store does not support this request",
@@ -217,7 +217,7 @@ WRITING = Refusal(
     "encryption or class refused",
     InvalidSpec,
     "BankWritingRefused",
-    "the store cannot encrypt or place objects as the bank asks",
+    "the store cannot apply the requested server-side encryption or storage class",
     "correct serverSideEncryption or storageClass of the bank, or the store's key management",
     _codes(
         "InvalidEncryptionAlgorithmError InvalidEncryptionMethod InvalidStorageClass KMS.DisabledException"
@@ -243,7 +243,7 @@ OUTAGE = Refusal(
 )
 
 NO_RIGHT = Refusal(
-    "missing right",
+    "missing permission",
     Forbidden,
     "BankAccessDenied",
     "access denied",
@@ -270,11 +270,11 @@ UNKNOWN = Refusal(
 attempt counts, so a backup whose requests are always refused ends."""
 
 NOT_S3 = Refusal(
-    "not an answer of S3",
+    "not an S3 response",
     Unavailable,
     "BankUnavailable",
     "the response does not come from an S3 server",
-    "check the endpoint, and the proxy, ingress or firewall before the store",
+    "check the endpoint, and the proxy, ingress or firewall in front of the store",
     try_again=True,
 )
 """For the page of a proxy or of another server, whatever its status: counts as an outage."""

@@ -42,7 +42,9 @@ class PutOptions:
             wanted = "the id, alias or ARN of a key, and the algorithm must be aws:kms or aws:kms:dsse"
             raise invalid_field("serverSideEncryption.keyID", self.key_id, wanted)
         if self.storage_class.upper() in ARCHIVE_CLASSES:
-            raise invalid_field("storageClass", self.storage_class, "a class that is read at once, such as GLACIER_IR")
+            raise invalid_field(
+                "storageClass", self.storage_class, "a class that can be read immediately, such as GLACIER_IR"
+            )
         if self.storage_class and not _CLASS.fullmatch(self.storage_class):
             raise invalid_field("storageClass", self.storage_class, "the name of a class, such as STANDARD_IA")
 

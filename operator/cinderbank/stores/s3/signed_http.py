@@ -64,8 +64,8 @@ class S3Credentials:
         in_header = self.access_key + (self.session_token or "")
         if not (in_header.isascii() and in_header.isprintable()) or "\n" in self.secret_key:
             raise InvalidSpec(
-                f"{self.source or 'S3 keys'}: a key has a line break, a byte order mark or another character that keys"
-                " do not have; it must be the key alone",
+                f"{self.source or 'S3 credentials'}: a key has a line break, a byte order mark or another character"
+                " that keys do not have; it must be the key alone",
                 reason="BankCredentialsRefused",
             )
 

@@ -152,7 +152,7 @@ class S3Store:
                     raise S3Problem.retryable("the store has the object, but does not send it")
                 return None
             if version_id not in NO_IDS and answer.headers.get("x-amz-version-id", version_id) != version_id:
-                raise S3Problem(NO_FEATURE, "the store sends another version than the requested one")
+                raise S3Problem(NO_FEATURE, "the store sends a different version than the requested one")
             return self._read(answer, key, max_bytes)
 
     def _read(self, answer: urllib3.BaseHTTPResponse, key: str, most_bytes: int) -> bytes:
@@ -387,8 +387,8 @@ class S3Store:
         while True:
             if time.monotonic() > ends_at:
                 raise OutOfTime(
-                    f"bank {self.where()}: LIST {prefix} was not at its end after {self._listing_seconds:.0f} s: the"
-                    " store is slow, lists without an end, or somebody has put very much into the bank"
+                    f"bank {self.where()}: LIST {prefix} did not finish within {self._listing_seconds:.0f} s: the"
+                    " store is slow, returns an endless listing, or the bank holds very many objects"
                 )
             rows, going_on = self._try("LIST", prefix, next_page)
             yield from rows

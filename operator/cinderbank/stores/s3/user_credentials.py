@@ -27,7 +27,7 @@ from cinderbank.text_files import text_of
 AWS = "https://s3.amazonaws.com"
 AWS_STS = "https://sts.amazonaws.com"
 SCHEME = "s3://"
-PLACES = "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or have them in ~/.aws/credentials"
+PLACES = "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or put them in ~/.aws/credentials"
 
 _KEYS = ("aws_access_key_id", "aws_secret_access_key")
 _PAIRS = (
@@ -54,7 +54,8 @@ def usual_keys() -> S3Credentials | None:
             return S3Credentials(access, secret, section.get("aws_session_token") or None, source)
     if profile.named_by == "AWS_PROFILE":
         raise InvalidSpec(
-            f"AWS_PROFILE is {profile.name!r}, and {profile.credentials.path} has no keys for it{unusable_keys()}",
+            f"AWS_PROFILE is {profile.name!r}, and {profile.credentials.path} has no credentials for"
+            f" it{unusable_keys()}",
             reason="CredentialsMissing",
         )
     return None
@@ -108,8 +109,8 @@ def own_identity(role_arn: str, token_file: Path, sts_endpoint: str, store: str,
     endpoint = sts_endpoint or _usual_sts(store, region)
     if not endpoint:
         raise InvalidSpec(
-            "web identity: no STS is named; set AWS_ENDPOINT_URL_STS, or webIdentity.stsEndpoint of the bank file."
-            " For MinIO and Ceph it is the endpoint of the store",
+            "web identity: no STS is configured; set AWS_ENDPOINT_URL_STS, or webIdentity.stsEndpoint of the bank"
+            " configuration file. For MinIO and Ceph it is the endpoint of the store",
             reason="CredentialsMissing",
         )
     session = variable("AWS_ROLE_SESSION_NAME") or "cinderbank"
@@ -145,7 +146,7 @@ def key_in_file(content: bytes, where: str) -> str:
     if "\n" in key or key.startswith("aws_"):
         is_of_aws = "aws_access_key_id" in key.lower()
         way_out = "name it in AWS_SHARED_CREDENTIALS_FILE instead" if is_of_aws else "it must have only the key"
-        what = "a credentials file of AWS" if is_of_aws else "a text of several lines"
+        what = "an AWS credentials file" if is_of_aws else "a text of several lines"
         raise InvalidSpec(f"{where} is {what}; {way_out}", reason="CredentialsMissing")
     return key
 
@@ -180,7 +181,7 @@ def split_url(url: str) -> tuple[str, str, list[tuple[str, str]]]:
     place, _, query = url[len(SCHEME) :].partition("?")
     bucket, _, prefix = place.partition("/")
     if "@" in bucket or (":" in bucket and "@" in prefix):
-        raise InvalidSpec(f"an s3:// URL must have no keys in it; {PLACES}")
+        raise InvalidSpec(f"an s3:// URL must not contain credentials; {PLACES}")
     if not bucket:
         raise InvalidSpec("the s3:// URL has no bucket; write s3://BUCKET/PREFIX")
     return bucket, prefix.strip("/"), parse_qsl(query, keep_blank_values=True)

@@ -92,7 +92,7 @@ class AssumedKeys:
                 return self._exchange()
             except (S3Problem, CinderbankError) as error:
                 why = error.text if isinstance(error, S3Problem) else error.message
-                log.warning("the keys of %s are not renewed yet: %s", self._identity.source, why)
+                log.warning("the credentials of %s are not renewed yet: %s", self._identity.source, why)
             finally:
                 self._lock.release()
         return keys
@@ -129,7 +129,7 @@ class AssumedKeys:
             found = provider.retrieve()
             keys = S3Credentials(found.access_key, found.secret_key, found.session_token, identity.source)
         except (ValueError, ParseError, InvalidSpec):
-            raise S3Problem.retryable(f"the answer of the STS {identity.sts_endpoint} has no keys") from None
+            raise S3Problem.retryable(f"the response of the STS {identity.sts_endpoint} has no credentials") from None
         now = self._clock()
         life = found.expiration.replace(tzinfo=UTC).timestamp() - now if found.expiration else SESSION_SECONDS
         # With a wrong clock here, new keys may look expired. The store decides that.
@@ -178,7 +178,7 @@ class _AsForm(urllib3.PoolManager):
         problem = problem_of_answer(status, body)
         detail = f"{problem.code}, HTTP {status}" if problem.code else f"HTTP {status}"
         if problem.try_again or problem.code in _PASSING:
-            raise S3Problem.retryable(f"{sts} gives no keys ({detail})")
+            raise S3Problem.retryable(f"{sts} returned no credentials ({detail})")
         raise _refused(
             f"{sts} refused {self._identity.source} ({detail}); the role must exist, and trust the issuer, the audience"
             f" and the subject of the token in {self._identity.token_file}"

@@ -83,7 +83,7 @@ def _close_session(bank: StoredBank, key: SealKey) -> None:
     try:
         if state.is_sealed_ok(bank.store, key):
             bank.seal(*key)
-            log.warning("backup %s was committed before that", key.backup_id)
+            log.warning("backup %s was already committed", key.backup_id)
             return
         while not bank.discard(*key.session):
             pass

@@ -32,7 +32,7 @@ _DRIVERS: dict[str, dict[str, str | None]] = {
 }
 _CHECK_PASSED = (0, 3, 63)
 """Exit codes of `qemu-img check`: no fault, only leaked clusters, the format has no check."""
-_TRUNCATED = "it has data behind the end of the file, so it is truncated"
+_TRUNCATED = "it has data beyond the end of the file, so it is truncated"
 
 # The part of the NBD protocol that a client needs to read with simple replies.
 _GREETING = struct.Struct(">16sH")

@@ -82,7 +82,7 @@ def _as_plain_text(about: BackupDescription, device: Device, keys: BackupKeys | 
     if not device.encrypted:
         return replace(about, encryption=None)
     if keys is None:
-        message = "the plain text of an encrypted volume is not stored in a bank without encryption"
+        message = "the plaintext of an encrypted volume is not stored in a bank without encryption"
         raise InvalidSpec(message, reason="EncryptedVolume")
     return replace(about, encryption=None, tags={**about.tags, ENCRYPTION_TAG: str(about.encryption)})
 
@@ -146,8 +146,8 @@ class BlockDevice:
         there = self._within(offset, len(buffer))
         if _array(buffer[there:]).any():
             raise Unsupported(
-                f"volume {self._device.volume_id} holds {self.size_bytes} bytes beside the header of its encryption, and"
-                " the backup has data behind that; add 1 to spec.target.sizeGiB in a new VolumeRestore",
+                f"volume {self._device.volume_id} holds {self.size_bytes} bytes in addition to its encryption header,"
+                " and the backup has data beyond that; add 1 to spec.target.sizeGiB in a new VolumeRestore",
                 reason="TargetTooSmall",
             )
         for run in re.finditer("1+", f"{parts:b}"[::-1]):
@@ -164,7 +164,7 @@ class BlockDevice:
         for offset in range(geometry.size_bytes, self.size_bytes, self._chunk_bytes):
             index, skipped = divmod(offset, self._chunk_bytes)
             if _array(self.read(index)[skipped:]).any():
-                raise _unusable(self._device, f"has data behind the {geometry.size_bytes} bytes of the volume")
+                raise _unusable(self._device, f"has data beyond the {geometry.size_bytes} bytes of the volume")
         for index in range(geometry.chunk_count):
             length = geometry.chunk_length(index)
             yield Unread(index, length, 0, None, partial(self.read, index, length))

@@ -161,7 +161,7 @@ def _require_its_key(image: ImageFacts, *, is_encrypted: bool) -> None:
     ciphertext without its key that nobody can read, with status available."""
     if (image.encryption_key_id is not None) == is_encrypted:
         return
-    kind, has = ("an encrypted", "names no key") if is_encrypted else ("a plain", "names a volume's key")
+    kind, has = ("an encrypted", "names no key") if is_encrypted else ("an unencrypted", "names a volume's key")
     raise DataCorrupt(
         f"this is the backup of {kind} volume, but image {image.id} {has}: the image, or status.source of the"
         " VolumeRestore, was changed while it was restored. Apply the CRDs of this operator's version (an"

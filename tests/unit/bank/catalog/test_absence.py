@@ -67,7 +67,7 @@ def test_a_backup_of_any_site_and_time_counts(world: World, claims: str) -> None
 
 def test_a_volume_that_was_created_for_the_claim_counts(world: World) -> None:
     world.add(10, "moved", volume_metadata={lineage.CSI_CLAIM_NAMESPACE: "shop", lineage.CSI_CLAIM_NAME: "data"})
-    assert "was once of claim shop/data" in world.doubt()
+    assert "once belonged to PVC shop/data" in world.doubt()
 
 
 def test_an_unreadable_backup_counts_until_it_is_deleted(world: World) -> None:
@@ -102,7 +102,7 @@ def test_a_running_backup_counts_once_its_manifest_names_the_claim(world: World)
     run(world.add(10, "other"))
     assert world.doubt() == ""
     run(world.add(11, "data", volume=2))
-    assert "has no seal" in world.doubt()
+    assert "has no commit record" in world.doubt()
 
 
 def test_a_large_bank_costs_two_manifests_for_each_steady_volume(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -116,7 +116,7 @@ def test_a_large_bank_costs_two_manifests_for_each_steady_volume(world: World, m
     assert sum(key.endswith("/manifest") for _, key in world.store.requests) == 4
     for number, claim in enumerate(["a", "data", "b"]):
         world.add(50 + number, claim, volume=2)
-    assert "is of claim shop/data" in world.doubt()
+    assert "belongs to PVC shop/data" in world.doubt()
     monkeypatch.setattr(absence, "MOST_OF_MOVED", 0)
     assert "at most 0 are read" in world.doubt()
 
@@ -129,4 +129,4 @@ def test_a_limit_is_a_doubt_and_an_outage_an_error(world: World, monkeypatch: py
         patch.setattr(volume_listing, "MOST_VOLUMES", 0)
         assert "more than 0 volumes" in world.doubt()
     world.store.after_request = lambda *_: setattr(world.store, "now", world.store.now + timedelta(seconds=5))
-    assert "not searched to its end" in world.doubt()
+    assert "not searched completely" in world.doubt()

@@ -191,7 +191,7 @@ def test_a_slow_bank_ends_the_search_in_time(store: MemoryStore) -> None:
     assert isinstance(found, NoneChosen)
     assert found.reason == "SelectorTooWide"
     assert "3 of 5 backups were read" in found.message
-    assert "for 60 s" in found.message
+    assert "within 60 s" in found.message
     found = bank.select(replace(BY_ID, site="site-a"))
     assert isinstance(found, Chosen), "what is certain is answered all the same"
 

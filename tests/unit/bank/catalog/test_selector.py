@@ -179,7 +179,7 @@ def test_a_locked_backup_stops_only_what_it_may_be_of():
     assert chosen(with_locked(of(B, [10], site="b")), replace(BY_NAME, site="b")).warnings == ()
     [warned] = chosen(with_locked(of(B, [10]), of(A, [5], name="web")), BY_NAME).warnings
     assert "BankKeyMissing" in warned.message
-    with pytest.raises(InvalidSpec, match="needs a key"):
+    with pytest.raises(InvalidSpec, match="needs an encryption key"):
         select(with_locked(of(B, [10])), BY_NAME)
 
 

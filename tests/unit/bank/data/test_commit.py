@@ -220,7 +220,7 @@ def test_a_manifest_of_another_backup_is_corrupt() -> None:
     back_up(store, CONTENT, backup_id=OTHER_BACKUP)
     key = layout.manifest(SITE, BACKUP, VOLUME)
     store.spoil(key, store.objects[layout.manifest(SITE, OTHER_BACKUP, VOLUME)])
-    with pytest.raises(DataCorrupt, match="not the one that its seal names"):
+    with pytest.raises(DataCorrupt, match="not the one that its commit record names"):
         bank.find(BACKUP)
 
 
@@ -229,7 +229,7 @@ def test_a_voided_session_is_broken_and_its_seal_stays() -> None:
     _write(store, 1)
     seal = layout.seal(SITE, BACKUP, VOLUME)
     store.put(seal, VOID.dump())
-    with pytest.raises(SourceGone, match="a collection has ended it"):
+    with pytest.raises(SourceGone, match="garbage collection has ended it"):
         bank_on(store).seal(SITE, BACKUP, VOLUME)
     assert bank_on(store).discard(SITE, BACKUP)
     assert seal in store.objects
@@ -413,7 +413,7 @@ def test_what_another_site_wrote_is_never_changed() -> None:
         lambda: elsewhere.open_session(SITE, OTHER_BACKUP, VOLUME),
         lambda: elsewhere.seal(SITE, BACKUP, VOLUME),
     ):
-        with pytest.raises(Forbidden, match="use a BackupBank, or a bank file, with site: "):
+        with pytest.raises(Forbidden, match="use a BackupBank, or a bank configuration file, with site: "):
             change()
     assert store.objects == before
     assert elsewhere.observe(SITE, BACKUP).sealed

@@ -83,7 +83,7 @@ def test_a_manifest_of_an_earlier_attempt_stays() -> None:
     first = store.objects[key]
     write_chunks(store, sample("tr"), bank_id=bank_id, attempt=2)
     assert store.objects[key] == first
-    with pytest.raises(DataCorrupt, match="another content"):
+    with pytest.raises(DataCorrupt, match="different content"):
         write_chunks(store, sample("rr"), bank_id=bank_id, attempt=3)
 
 

@@ -95,9 +95,9 @@ def both_copies_are_another_attempts() -> MemoryStore:
 
 def test_the_backup_is_refused_and_never_read_as_something_else() -> None:
     store = both_copies_are_another_attempts()
-    with pytest.raises(DataCorrupt, match="not the one that its seal names"):
+    with pytest.raises(DataCorrupt, match="not the one that its commit record names"):
         bank_on(store).find(BACKUP)
-    with pytest.raises(DataCorrupt, match="not the one that its seal names"):
+    with pytest.raises(DataCorrupt, match="not the one that its commit record names"):
         content_of(store)
     verdicts: list[Verdict] = []
     Checker(bank_on(store), Plan(Level.MANIFEST), on_verdict=verdicts.append).run()
@@ -160,5 +160,5 @@ def test_a_zombie_that_comes_before_the_second_copy_is_seen_by_who_seals() -> No
     attempt(store, 2)
     intent = layout.intent(SITE, BACKUP)
     just_before(store, "GET", intent, lambda: store.objects.__setitem__(MANIFEST, late))
-    with pytest.raises(DataCorrupt, match="overwritten while it was sealed"):
+    with pytest.raises(DataCorrupt, match="overwritten while it was being committed"):
         bank_on(store).seal(SITE, BACKUP, VOLUME)

@@ -74,13 +74,13 @@ def _with_payload(payload: bytes, plain_bytes: int, compression: int = 1) -> byt
 
 def test_a_bomb_is_refused_before_it_is_decompressed() -> None:
     bomb = zstandard.ZstdCompressor(level=19).compress(bytes(64 << 20))
-    with pytest.raises(DataCorrupt, match="does not claim"):
+    with pytest.raises(DataCorrupt, match="does not declare"):
         Envelope().decode(_with_payload(bomb, 4096), 4096, "k")
 
 
 def test_a_frame_without_its_size_is_refused() -> None:
     frame = zstandard.ZstdCompressor(write_content_size=False).compress(bytes(64 << 20))
-    with pytest.raises(DataCorrupt, match="does not claim"):
+    with pytest.raises(DataCorrupt, match="does not declare"):
         Envelope().decode(_with_payload(frame, 4096), 4096, "k")
 
 

@@ -68,7 +68,7 @@ def test_truncated_or_longer_parts_are_refused() -> None:
         ((bytes(32), 1, 0, 0, 3, 1, 0, 0, 0, 0), "no such session"),
         ((bytes(32), 1, 0, 0, 0, 0, 0, 0, 0, 0), "no attempt"),
         ((bytes(32), 0, 0, 0, 0, 1, 0, 0, 0, 0), "no data"),
-        ((bytes(32), 1, 0, 0, 0, 0, 0, 1, 0, 0), "hole and holds"),
+        ((bytes(32), 1, 0, 0, 0, 0, 0, 1, 0, 0), "hole but is not empty"),
         ((bytes(32), 1, 0, 0, 0, 1, 0, 4, 0, 0), "not known"),
         ((bytes(32), 1, 0, 0, 0, 1, 0, 0, 9, 0), "not known"),
         ((bytes(32), 1 << 63, 0, 0, 0, 1, 0, 0, 0, 0), "beyond the end"),

@@ -252,7 +252,7 @@ def test_an_attempt_that_meets_a_plain_manifest_does_not_take_it_for_an_earlier_
     assert ours is not None
     document["content"]["content_hash"] = ours[0].description.content_hash
     store.objects = {**before, key: json.dumps(document).encode()}
-    with pytest.raises(DataCorrupt, match="another content"):
+    with pytest.raises(DataCorrupt, match="different content"):
         write_chunks(store, CHANGED, bank_id=bank.open().bank_id, attempt=2, keys=keys)
 
 

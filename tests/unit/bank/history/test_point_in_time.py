@@ -95,7 +95,7 @@ def test_many_versions_cost_few_listings():
 def test_nothing_is_written_and_the_future_is_refused(store):
     site = aged(store, 1)
     bank, before = site.bank(at=store.now), len(store.requests)
-    with pytest.raises(Forbidden, match="with `at` nothing can be changed"):
+    with pytest.raises(Forbidden, match=r"view \(`at`\) cannot be changed"):
         bank.delete(SITE, listed(bank)[0])
     with pytest.raises(Forbidden):
         bank.store.put("x", b"")

@@ -349,7 +349,7 @@ def test_a_key_that_the_thief_adds_to_a_plain_bank_does_not_close_its_past():
     [made] = site.nights(1)
     site.bank(keks=[OTHER_KEK]).writing_keys()
     bank = site.bank(at=site.store.now)
-    with pytest.raises(InvalidSpec, match=r"never had a key.*bank file and --at") as refused:
+    with pytest.raises(InvalidSpec, match=r"never had a key.*bank configuration file and --bucket-time") as refused:
         opening(bank.store, bank.keys)
     assert refused.value.reason == "BankKeyMissing"
     assert bank.select(BackupSelector(VOLUME)).backup_id == made and site.read(made, at=bank.at) == site.content

@@ -342,7 +342,7 @@ def test_a_repair_claims_only_what_it_locks(lock):
 
 def test_a_store_that_cannot_lock_is_refused_before_anything_is_stored():
     bank = bank_on(store := MemoryStore(), lock=LOCK)
-    with pytest.raises(Unsupported, match="object lock is not enabled") as refused:
+    with pytest.raises(Unsupported, match="S3 Object Lock is not enabled") as refused:
         bank.open_session(SITE, BACKUP, VOLUME)
     assert refused.value.reason == "BankCannotLock" and not any(key.startswith("sites/") for key in store.objects)
 

@@ -148,7 +148,7 @@ def test_the_hosts_of_a_region(region, monkeypatch):
 @pytest.mark.parametrize("host", ["s3.eu-west-1.example.com", "minio-1.eu-west-1.elb.amazonaws.com"])
 def test_no_sts_is_guessed_for_another_store(host, home):
     (home / "config").write_text("[default]\nendpoint_url = https://other.example\n")
-    with pytest.raises(InvalidSpec, match="no STS is named"):
+    with pytest.raises(InvalidSpec, match="no STS is configured"):
         own_identity(ROLE, Path("token"), "", f"https://{host}")
 
 

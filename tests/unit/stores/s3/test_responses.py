@@ -143,7 +143,7 @@ def test_no_listing_goes_on_for_ever(server: S3Server) -> None:
 
     server.rules.append(endless)
     store = S3Store(server.location(), CREDENTIALS, listing_seconds=0.2)
-    with pytest.raises(Unavailable, match="was not at its end after 0 s") as caught:
+    with pytest.raises(Unavailable, match="did not finish within 0 s") as caught:
         list(store.list_keys("k"))
     assert caught.value.reason == "BankTooSlow"
 
