@@ -103,7 +103,7 @@ def test_a_reader_of_one_namespace_sees_its_state_change(browser: Browser, clust
         browser.screen(1060, 690)
         browser.driver.find_element("link text", "orders-db").click()
         browser.wait("Backups 24 ", "#backups")
-        assert browser.text("#backups").count("consistent · checked in part · drilled") == 1
+        assert browser.text("#backups").count("consistent · partly checked · drill passed") == 1
         counted = "document.querySelectorAll('.history rect.{}').length".format
         marks = ("stored", "made.good", "consistent.good", "checked.good", "checked.partly", "drilled.good")
         assert [browser.value(counted(each)) for each in marks] == [24, 24, 24, 15, 7, 1]
@@ -172,14 +172,14 @@ def test_the_page_says_when_it_is_outdated(browser: Browser, cluster: Cluster, o
         browser.wait("orders-db", "#volumes")
         assert "all namespaces" in browser.text()
         os.kill(own.supervisor.pid(API_SERVER), signal.SIGSTOP)  # silence is harder to notice than a refusal
-        browser.wait("The API server cannot be read. This is the state of")
+        browser.wait("The API server cannot be read. The data shown is from")
         assert "orders-db" in browser.text("#volumes")
         own.supervisor.kill(API_SERVER)
         own.supervisor.restart(API_SERVER)
         store(cluster, "shop", samples.running("after-the-outage", 5))
         browser.wait("after-the-outage")
         until(lambda: not browser.text("#notices"), 120, "the end of the notice")
-    browser.wait("cinderbank ui does not answer")
+    browser.wait("cinderbank ui is not responding")
 
 
 def test_a_restore_by_keyboard_at_a_site_with_only_the_bank(
@@ -360,11 +360,11 @@ def test_a_claim_is_rolled_back(browser: Browser, a: Running) -> None:
     browser.screen(900, 640)
     with command(user(a.site.cluster, namespace.name, "view", "cinderbank-view", "cinderbank-edit")) as ui:
         browser.driver.get(ui.link())
-        browser.wait(f"claim {namespace.name}/data", "#volumes")
+        browser.wait(f"PVC {namespace.name}/data", "#volumes")
         browser.driver.find_element("link text", "Backups").click()
         browser.click("Roll back")
         browser.click("Show plan")
-        browser.wait(f"Claims data, now on {namespace.name}", "dialog")
+        browser.wait(f"PVCs data, now on {namespace.name}", "dialog")
         browser.click("Roll back and restart")
         browser.wait("Completed", "#activity")
         assert browser.complaints() == []

@@ -153,7 +153,7 @@ def test_a_user_browses_a_backup_and_downloads_from_it(
             assert saved("caf_.bin").read_bytes() == FILES[b"caf\xe9.bin"]
             browser.wait("Sent to the browser, 3 MiB", "#files")
             browser.picture("files")
-            browser.click("Download this folder")
+            browser.click("Download this directory")
             with tarfile.open(saved("home.tar")) as tar:
                 found = {os.fsencode(each.name): tar.extractfile(each).read() for each in tar if each.isreg()}
             assert found == {b"home/" + name: content for name, content in FILES.items()}
@@ -162,15 +162,15 @@ def test_a_user_browses_a_backup_and_downloads_from_it(
             browser.wait("1\u2013100 of 130", "#files")
             browser.click("Next")
             browser.wait("101\u2013130 of 130", "#files")
-            browser.click("Top")
+            browser.click("Root")
             browser.click("Open damaged")
             assert browser.complaints() == []
 
             browser.click("Download large")
             browser.wait(f"chunk {index} ", "#files-downloads")
-            browser.click("Download this folder")
+            browser.click("Download this directory")
             browser.wait("damaged: The download has failed", "#files-downloads")
-            browser.click("Top")  # the machine still answers, or starts again
+            browser.click("Root")  # the machine still answers, or starts again
             browser.wait("home/", "#files")
             assert {each.name for each in got.iterdir() if each.suffix != ".crdownload"} == {"caf_.bin", "home.tar"}
 

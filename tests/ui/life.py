@@ -226,7 +226,7 @@ def claims_that_were_frozen_together_go_back_together(page):
         page.deeds.confirm(alone)
     page.site.run(10 * MINUTE)
     assert page.contents() == ["first"] * 2 and page.site.plane.history.count("stop") == 2
-    undone = page.site.command(*plan["lines"]["To go back"].split()[1:], "--yes")
+    undone = page.site.command(*plan["lines"]["To undo"].split()[1:], "--yes")
     assert (undone.code, page.contents()) == (0, ["live"] * 2), undone.text
 
 

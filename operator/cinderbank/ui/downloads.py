@@ -18,7 +18,7 @@ TICKET_SECONDS = 30.0
 MOST_KEPT = 100
 MOST_NAME_BYTES = 200
 """Browsers add to a name, such as .crdownload, and file systems take 255 bytes."""
-BROKEN_OFF = "The browser has cancelled it, or the connection broke."
+BROKEN_OFF = "The browser canceled it, or the connection was lost."
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,9 +89,9 @@ class Downloads:
         makes the download a failed one. Raises SourceGone for a ticket that is unknown, used or too old."""
         with self._lock:
             if (issued := self._find(ticket)).state != "waiting":
-                raise SourceGone("this link was used, or is too old; choose Download again")
+                raise SourceGone("this link was used or has expired; choose Download again")
             issued.state = "running"
-        state, why = "failed", "An error in cinderbank; the terminal of the command has more."
+        state, why = "failed", "An internal error occurred; see the terminal that runs `cinderbank ui`."
         try:
             with closing(_checked(issued)) as pieces:
                 yield issued.download, pieces
@@ -110,7 +110,7 @@ class Downloads:
         if (issued := self._issued.get(ticket)) is None:
             raise SourceGone("there is no such download")
         if issued.state == "waiting" and time.monotonic() >= issued.expires_at:
-            issued.state, issued.error = "failed", "The browser has not begun it. It may block downloads of this page."
+            issued.state, issued.error = "failed", "The browser did not start it, and may be blocking downloads."
         return issued
 
 

@@ -51,7 +51,7 @@ class _Place(_Visit):
             raise InvalidSpec("request.path: each name must be base64") from None
         for each in parts:
             if each in (b"", b".", b"..") or b"/" in each or b"\0" in each:
-                raise InvalidSpec(f"request.path: '{shown(each)}' is no name of a file")
+                raise InvalidSpec(f"request.path: '{shown(each)}' is not a valid file name")
         return b"/" + b"/".join(parts)
 
 
@@ -72,7 +72,7 @@ class FileBrowser:
         """Begins a visit, and ends the one before: two tabs must not take the machine from each other in turns."""
         source, visit = Source.read(request, "request"), secrets.token_hex(16)
         if not (layout.is_backup_id(source.backup_id) and layout.is_site(source.site)):
-            raise InvalidSpec(f"request: site {source.site!r} and id {source.backup_id!r} cannot be those of a backup")
+            raise InvalidSpec(f"request: site {source.site!r} or backup ID {source.backup_id!r} is not valid")
         with self._lock:
             self._visit = visit, source
             self._machine.choose(source)
@@ -107,7 +107,7 @@ class FileBrowser:
             except SourceGone as error:
                 if error.reason != "FileNotFound":
                     raise
-                raise SourceGone(f"{shown(path)} leads to no folder of this file system") from None
+                raise SourceGone(f"{shown(path)} is not a directory in this file system") from None
             start = max(0, min(place.start, (len(names) - 1) // ROWS * ROWS))
             return {
                 "fileSystems": systems,
@@ -132,7 +132,7 @@ class FileBrowser:
             real, file = volume.find(path)
             top, is_folder = top_name(real, source.backup_id), file.kind == "folder"
             if file.kind not in ("file", "folder"):
-                raise Unsupported(f"{shown(real)} has no content of its own; download the folder that holds it")
+                raise Unsupported(f"{shown(real)} has no content of its own; download the directory that contains it")
 
             def pieces() -> Generator[bytes, None, None]:
                 with self._machine.lent(source, None) as lent:

@@ -56,7 +56,7 @@ class Appliance(Generic[K, V]):
                 self._fail(backup, error)
             except Exception as error:  # the rest of the page must go on
                 log.exception("the files of a backup cannot be opened")
-                self._fail(backup, BrokenInvariant(f"{type(error).__name__}; the terminal of the command has more"))
+                self._fail(backup, BrokenInvariant(f"{type(error).__name__}; see the terminal that runs `cinderbank ui`"))
 
     def stop(self) -> None:
         with self._changed:
@@ -90,7 +90,7 @@ class Appliance(Generic[K, V]):
             if self._wanted != backup:
                 raise self._failure or SourceGone("the files of this backup were closed; open them again")
             if (started := free()) is None:
-                raise NotYet("the virtual machine is not free", reason="Busy" if self._is_lent else "Starting")
+                raise NotYet("the virtual machine is not ready", reason="Busy" if self._is_lent else "Starting")
             self._is_lent = True
         try:
             yield started
@@ -114,7 +114,7 @@ class Appliance(Generic[K, V]):
                     elif left_seconds <= 0:
                         self.choose(None)
                     elif self._returned_at is None:  # another start would end in the same way, for ever
-                        raise SourceGone("the virtual machine has ended before it was used; open the files again")
+                        raise SourceGone("the virtual machine stopped before it was used; open the files again")
                     else:
                         return
             finally:

@@ -357,14 +357,14 @@ def _notes(of: Mapping[str, list[Item]]) -> Iterator[str]:
             (status.volumes_selected - status.volumes_covered, status.volumes, "a backup"),
         ):
             if count > len(listed):
-                yield f"Policy {name} has found {count} volumes without {lack}, and names only {len(listed)} of them."
+                yield f"Policy {name} has found {count} volumes without {lack}, but lists only {len(listed)} of them."
     for bank in of[BACKUP_BANK]:
         name, catalog = f"{bank.namespace}/{bank.name}", or_empty(BackupBank(bank.raw).status.catalog, CatalogStatus)
         if catalog.pending:
-            yield f"The catalogue of bank {name} is still being read."
+            yield f"The catalog of bank {name} is still being read."
         elif count := catalog.left_out:
             yield (
-                f"The catalogue of bank {name} leaves out the {count} oldest backups. They are missing here unless"
+                f"The catalog of bank {name} leaves out the {count} oldest backups. They are missing here unless"
                 " they have a VolumeBackup. Raise `spec.catalog.maxEntries` to see them."
             )
     without = {each.namespace for each in of[BACKUP_BANK]} - {each.namespace for each in of[VOLUME_BACKUP_POLICY]}

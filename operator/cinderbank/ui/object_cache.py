@@ -286,18 +286,18 @@ class ObjectCache:
         namespace = self._cluster.namespace
         if kinds := ", ".join(PLURALS[each.kind] for each in self._collections if each not in allowed):
             yield (
-                f"You may not list {kinds} in namespace {namespace}, so this page is incomplete. Ask for the"
+                f"You may not list {kinds} in namespace {namespace}, so the lists are incomplete. Ask for the"
                 " ClusterRole `cinderbank-view` there, or run `cinderbank ui --namespace NAME`."
             )
         if everywhere and (kinds := ", ".join(PLURALS[each.kind] for each in allowed if not each.everywhere)):
-            yield f"You may list {kinds} only in namespace {namespace}, so this page is incomplete."
+            yield f"You may list {kinds} only in namespace {namespace}, so the lists are incomplete."
 
 
 def _outage(error: Exception) -> dict[str, str]:
     if isinstance(error, SourceGone) and error.status_code == 404:
-        return {"title": "The cluster does not know our kinds.", "detail": NOT_INSTALLED}
+        return {"title": "The cinderbank CRDs are not installed.", "detail": NOT_INSTALLED}
     if isinstance(error, AuthRefused):
         detail = "Log in to the cluster, then start `cinderbank ui` again."
-        return {"title": "The API server refuses your credentials.", "detail": detail}
+        return {"title": "The API server rejected your credentials.", "detail": detail}
     detail = error.message if isinstance(error, CinderbankError) else type(error).__name__
     return {"title": "The API server cannot be read.", "detail": detail}

@@ -53,7 +53,7 @@ class Retry(_OfObject):
         raw = self.found(cluster)
         repeats = repeats_of(cluster, [raw])
         bodies = list(map(with_name, repeats.bodies))
-        lines = _about(raw) | {"Ended as": AnyKind(raw).condition("Ready").reason}
+        lines = _about(raw) | {"Result": AnyKind(raw).condition("Ready").reason}
         if self.kind == VOLUME_RESTORE:
             status = VolumeRestore(raw).status
             lines |= {"Data as of": status.snapshot_taken_at, "Cloud": status.cloud}
@@ -67,7 +67,7 @@ class Retry(_OfObject):
                 require_still_free(cluster, repeats.claims, bodies[0])
             return started([create_once(cluster, each) for each in bodies])
 
-        return Plan(lines, f"A new {self.what} with the same spec begins. The old object stays.", start, repeats.notes)
+        return Plan(lines, f"A new {self.what} with the same spec starts. The old object is kept.", start, repeats.notes)
 
 
 class Cancel(_OfObject):
@@ -97,11 +97,11 @@ class Cancel(_OfObject):
 
 def _refuse(raw: Raw, why: TooLate | None) -> None:
     if why is TooLate.ENDED:
-        raise InvalidSpec(f"{title(raw)} has ended, so it cannot be canceled any more")
+        raise InvalidSpec(f"{title(raw)} has finished, so it cannot be canceled any more")
     if why is TooLate.SWAPPING:
         raise InvalidSpec(
-            f"{title(raw)} cannot be canceled any more, as Pods may use the new volumes. Afterwards `cinderbank restore --undo"
-            f" {title(raw)} -n {raw['metadata']['namespace']}` goes back"
+            f"{title(raw)} cannot be canceled any more, as Pods may use the new volumes. To undo it afterwards, run"
+            f" `cinderbank rollback --undo {title(raw)} -n {raw['metadata']['namespace']}`"
         )
 
 
@@ -127,7 +127,7 @@ class Delete(_OfObject):
                     raise InvalidSpec(f"{title(raw)} has changed since this plan; show the plan again")
                 deletion.PendingDeletion(cluster, present).finish()
                 return done(f"{title(raw)} is being deleted.")
-            return done(f"{title(planned.raw)} was gone already, so nothing was deleted now.")
+            return done(f"{title(planned.raw)} was already deleted.")
 
         lines = _about(raw) | {"Data as of": [each["time"] for each in rows]}
         return Plan(lines, planned.effect, start, list(_last_backups(lists, rows)))
@@ -137,4 +137,4 @@ def _last_backups(lists: Lists, rows: Sequence[Row]) -> Iterator[str]:
     for row in rows:
         counted = lists.volumes[row["namespace"], row["volumeID"]].counted
         if {each["backupID"] for each in counted if not each["fault"]} == {row["backupID"]}:  # its copies go with it
-            yield "This is the only usable backup of the volume that the page knows."
+            yield "This is the only usable backup of the volume that the web UI knows of."

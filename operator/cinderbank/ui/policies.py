@@ -55,7 +55,7 @@ def _plan(
 
 def _lines(spec: Raw) -> dict[str, str]:
     found = view(VolumeBackupPolicySpec, spec)
-    return described(found) | {"Too old after": found.rpo or "no limit", "Bank": found.template.spec.bank_ref.name}
+    return described(found) | {"RPO": found.rpo or "no limit", "Bank": found.template.spec.bank_ref.name}
 
 
 def shown_runs(spec: Raw) -> list[str]:
@@ -77,7 +77,7 @@ class RunNow(_OfPolicy):
         lines = {**_lines(spec), "Hooks that run": [each.name for each in policy.spec.template.spec.hooks or ()]}
         warnings = [*_obstacles(policy)]
         if policy.spec.trigger and policy.spec.trigger != policy.status.last_trigger:
-            warnings.append("The run that was requested before has not created its backups yet.")
+            warnings.append("The previously requested run has not created its backups yet.")
         effect = "The policy backs up its volumes now, and then applies its retention rules."
         effect += " It stays suspended." * policy.spec.suspend
         return _plan(cluster, raw, spec, lines, effect, "Requested a run of", warnings)

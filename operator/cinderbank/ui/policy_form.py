@@ -76,7 +76,7 @@ def with_form(spec: Raw, form: Mapping[str, str]) -> Raw:
         if text:
             spec = merged(spec, _nested(path, read(text)))
     if "selector" in spec and not any(value for field, value in spec["selector"].items() if field != "exclude"):
-        raise InvalidSpec("the policy would select nothing; give PVC labels, volume names or volume ids")
+        raise InvalidSpec("the policy would select nothing; give PVC labels, volume names or volume IDs")
     return spec
 
 

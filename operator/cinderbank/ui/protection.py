@@ -60,7 +60,7 @@ class _OfVolume(Mutation):
     def checked_lines(self, cluster: Cluster, lists: Lists) -> dict[str, object]:
         """Raises InvalidSpec unless the form names a volume, and a bank that takes backups."""
         if not self.volume:
-            raise InvalidSpec("request.volume is empty; give the name or the id of a Cinder volume")
+            raise InvalidSpec("request.volume is empty; give the name or ID of a Cinder volume")
         if cluster.get(BACKUP_BANK, self.bank) is None:
             raise InvalidSpec(
                 f"namespace {self.namespace} has no BackupBank {self.bank!r}; the overview lists its banks"
@@ -72,7 +72,7 @@ class _OfVolume(Mutation):
 
     def doubts(self, lists: Lists) -> Iterator[str]:
         if not self.known(lists).known_by:
-            yield "The page does not read the cloud, so only the operator can tell whether this volume exists."
+            yield "The web UI does not query the cloud, so only the operator can tell whether this volume exists."
 
 
 def _cloud(cluster: Cluster, credentials: str) -> str:
@@ -112,7 +112,7 @@ class BackUp(_OfVolume):
 
         warnings = [*self.doubts(lists)]
         if any(phase == "running" for _, phase in self.known(lists).attempts):
-            warnings.append("Another backup of this volume has not ended yet.")
+            warnings.append("Another backup of this volume has not finished yet.")
         return Plan(lines, "The volume may stay in use. The backup is kept until you delete it.", start, warnings)
 
 
@@ -158,13 +158,13 @@ class Protect(_OfVolume):
         kept = ", ".join(f"{count} {period.lower()}" for period, count in counts.items() if count)
         named = self.known(lists).cinder_name or self.volume
         lines = {"Policy": name, **lines} | {
-            "Selects": f"each volume named {named}" if "volumeNames" in selector else "the volume with this id",
+            "Selects": f"each volume named {named}" if "volumeNames" in selector else "the volume with this ID",
             "Schedule": schedule_in_words(self.schedule),
             "Next runs": ["now"] * self.at_once + runs,
             "Keeps": kept or "all backups",
-            "Too old after": rpo,
+            "RPO": rpo,
         }
-        effect = "The policy makes backups, and keeps these." + " It deletes the others." * bool(kept)
+        effect = "The policy creates backups and keeps those listed above." + " It deletes the others." * bool(kept)
         return Plan(lines, effect, start, [*self.doubts(lists), *self._warnings(lists)])
 
     def _selector(self, lists: Lists) -> Raw:
@@ -183,6 +183,6 @@ class Protect(_OfVolume):
             yield f"Policy {volume.policies[0].name} selects this volume already."
         if any(each["claim"] for each in volume.backups):
             yield (
-                "A rollback gives the claim another volume, which this policy would not select. A policy that selects"
-                " claims by their labels follows them (docs/policies.md)."
+                "A rollback gives the PVC a new volume, which this policy would not select. A policy that selects"
+                " PVCs by label also backs up the new volume (docs/policies.md)."
             )

@@ -44,12 +44,12 @@ class RollBack(Mutation):
         row = self._row(lists)
         claims = list(dict.fromkeys((self._claim(row), *self.others.replace(",", " ").split())))
         if len(claims) > MOST_MEMBERS:
-            raise InvalidSpec(f"these are {len(claims)} claims, and one restart swaps at most {MOST_MEMBERS}")
+            raise InvalidSpec(f"{len(claims)} PVCs are selected, but one rollback supports at most {MOST_MEMBERS}")
         run = self._run(lists, row)
         newer = lists.warnings.get((self.namespace, self.bank, self.site, self.backup_id), ())
         plan = plan_rollback_to_backup(cluster, self.backup_id, {it: self._spec(row, it, run) for it in claims}, newer)
         for claim, problem in plan.problems.items():
-            return replace(problem, message=f"claim {claim}: {problem.message}")
+            return replace(problem, message=f"PVC {claim}: {problem.message}")
         first = plan.objects[claims[0]]
 
         def start() -> Raw:
@@ -57,7 +57,7 @@ class RollBack(Mutation):
             return started(list(start_plan(cluster, plan)))
 
         lines = {
-            "Claims": [
+            "PVCs": [
                 f"{claim}, now on {ClaimRestore(raw).target.old_volume or 'no volume'}"
                 for claim, raw in plan.objects.items()
             ],
@@ -65,11 +65,11 @@ class RollBack(Mutation):
             "Data as of": plan.rows[0]["snapshotAt"],
             "To transfer": shown_bytes(sum(each["transferBytes"] for each in plan.rows)),
             "Pods that restart": format_names(plan.pods or ()) or "none",
-            "To go back": f"cinderbank restore --undo {title(first)} -n {self.namespace}",
+            "To undo": f"cinderbank rollback --undo {title(first)} -n {self.namespace}",
         }
         left = sorted(run.keys() - claims)
         effect = (
-            "The data is restored while the Pods run. Then they restart on the new volumes. The present ones are kept."
+            "The data is restored while the Pods run. Then they restart on the new volumes. The old ones are retained."
             " The first backup of a new volume is a full backup."
         )
         return Plan(lines, effect, start, list(_warnings(plan.dry_runs, left)))
@@ -79,7 +79,7 @@ class RollBack(Mutation):
         for row in lists.rows["backups"]:
             if (row["namespace"], row["bank"], row["site"], row["backupID"]) == wanted:
                 if not self._claim(row):
-                    raise InvalidSpec(f"backup {self.backup_id} is not of a claim of namespace {self.namespace}")
+                    raise InvalidSpec(f"backup {self.backup_id} is not a backup of a PVC in namespace {self.namespace}")
                 if row["fault"]:
                     raise InvalidSpec(f"backup {self.backup_id} cannot be used ({row['fault']}); choose another one")
                 return row
@@ -112,4 +112,4 @@ def _warnings(plans: Sequence[Planned], left: Sequence[str]) -> Iterator[str]:
         yield from each.warnings
     yield from filter(None, [quota_warning(plans)])
     if left:
-        yield f"The same run has backed up other claims, which keep their present data: {format_names(left)}."
+        yield f"The same run has backed up other PVCs, which keep their current data: {format_names(left)}."

@@ -149,7 +149,7 @@ class _Handler(BaseHTTPRequestHandler):
             return 413, {"error": "A request must be shorter than 10,000 bytes."}
         body = self.rfile.read(int(length))
         if not self._is_local():
-            return 403, {"error": "The request comes from another site."}
+            return 403, {"error": "The request comes from another origin."}
         secret = self.headers.get("Authorization", "").removeprefix("Bearer ").encode()
         if self.path == "/api/login" and self.server.redeem(secret):
             return 200, {"token": self.server.token}

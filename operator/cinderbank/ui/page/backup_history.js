@@ -3,11 +3,12 @@
 import { el, joined, size } from "./parts.js";
 
 const WORDS = {
-  made: { good: "made", partly: "made, but another failed", bad: "failed or damaged", running: "running", "": "no backup" },
+  made: { good: "backed up", partly: "backed up, but another failed", bad: "failed or damaged", running: "running", "": "no backup" },
   consistent: { good: "consistent", bad: "not consistent" },
-  checked: { good: "fully checked", partly: "checked in part", bad: "a check found damage" },
-  drilled: { good: "drilled", bad: "a drill found a difference" },
+  checked: { good: "fully checked", partly: "partly checked", bad: "a check found damage" },
+  drilled: { good: "drill passed", bad: "a drill found a difference" },
 };
+const LABELS = { made: "Backup", consistent: "Consistent", checked: "Checked", drilled: "Drill" };
 const MARKS = Object.keys(WORDS);
 const WIDTH = 10;
 const DAY = new Intl.DateTimeFormat("en-GB", { month: "short", day: "numeric" });
@@ -17,7 +18,7 @@ export const inWords = (marks) => joined(...MARKS.map((name) => WORDS[name][mark
 
 /** A night is named after the day on which it ends. */
 const morning = (night) => DAY.format((night.from + 86400) * 1000);
-const told = (night) => `Night to ${morning(night)}: ${joined(inWords(night), night.storedBytes !== null && `${size(night.storedBytes)} stored`)}`;
+const told = (night) => `24 hours to noon on ${morning(night)}: ${joined(inWords(night), night.storedBytes !== null && `${size(night.storedBytes)} stored`)}`;
 
 /** One column for each night. It is stretched to its place. */
 function columns(nights, height, label, draw) {
@@ -44,7 +45,7 @@ function summary(nights, name) {
 }
 
 export function strip(nights) {
-  const label = `Of ${nights.length} nights: ${joined(...MARKS.map((name) => summary(nights, name)))}`;
+  const label = `Of ${nights.length} days: ${joined(...MARKS.map((name) => summary(nights, name)))}`;
   const draw = (night) => MARKS.map((name, row) => (row ? mark(name, night, 8 + row * 7, 5) : mark(name, night, 0, 13)));
   return el("div.strip", columns(nights, 34, label, draw));
 }
@@ -57,12 +58,12 @@ export function history(nights) {
     return storedBytes !== null && el("rect.stored", box(100 - height, height));
   };
   const row = (name) => [
-    el("small", name[0].toUpperCase() + name.slice(1)),
-    columns(nights, 10, summary(nights, name) || `No night is ${name}`, (night) => mark(name, night, 0, 10)),
+    el("small", LABELS[name]),
+    columns(nights, 10, summary(nights, name) || `${LABELS[name]}: none`, (night) => mark(name, night, 0, 10)),
   ];
   return el("div.history",
     el("div.scale", el("small", most > 0 && size(most)), el("small", "Stored"), el("small", "0")),
-    el("div.plot", columns(nights, 100, `${size(total)} stored in ${nights.length} nights, at most ${size(most)} in one`, bar)),
+    el("div.plot", columns(nights, 100, `${size(total)} stored in ${nights.length} days, at most ${size(most)} in one`, bar)),
     MARKS.map(row),
     el("div.days", [nights[0], nights[Math.floor((nights.length - 1) / 2)], nights.at(-1)].map((night) => el("small", morning(night)))));
 }
@@ -71,6 +72,6 @@ export function legend(introduction) {
   const sample = (name, state, text) => el("span",
     el("svg", { viewBox: "0 0 10 10", "aria-hidden": true }, mark(name, { [name]: state }, 0, 10)), text);
   return el("p.legend.muted", el("span", introduction),
-    sample("checked", "good", "yes"), sample("checked", "partly", "in part"), sample("made", "bad", "failed"),
-    sample("made", "running", "running"), sample("made", "", "not known"));
+    sample("checked", "good", "yes"), sample("checked", "partly", "partly"), sample("made", "bad", "failed"),
+    sample("made", "running", "running"), sample("made", "", "unknown"));
 }

@@ -63,7 +63,7 @@ export async function openDialog(chosen) {
   find("#start").textContent = deed.button;
   find("#start").classList.toggle("bad", Boolean(deed.isGrave));
   dialog.showModal();
-  const answer = await ask(deed.prepare, "Checking your rights …", () => null);
+  const answer = await ask(deed.prepare, "Checking your permissions …", () => null);
   if (!answer) return;
   if (answer.refusal) return show(null, notice("warning", prose(answer.refusal)));
   fieldset.append(...(answer.fields ?? []).filter(Boolean));
@@ -91,7 +91,7 @@ function planned({ lines, effect, warnings }) {
 
 form.addEventListener("submit", async (event) => {
   event.preventDefault();
-  const answer = await ask(() => deed.plan(values()), deed.waiting ?? "Making the plan …", () => "show-plan");
+  const answer = await ask(() => deed.plan(values()), deed.waiting ?? "Preparing the plan …", () => "show-plan");
   if (answer?.problem) {
     const { reason, message } = answer.problem;
     show("show-plan", notice("bad", el("p", el("b", `${reason}: `), message), whatToDo(answer.problem)));

@@ -7,7 +7,7 @@ const FOLLOW_MS = 500;
 const LAST_SECOND = 8.64e12; // of a Date; a file system can hold later ones
 const WAITING = {
   Starting: "Starting a virtual machine that reads the backup. Without KVM this takes up to a minute …",
-  Busy: "Waiting for the download or the listing that is running …",
+  Busy: "Waiting for the current download or listing to finish …",
 };
 
 const dialog = find("#files");
@@ -73,12 +73,12 @@ function crumbs(visit, { fileSystem, path }) {
   const crumb = (text, depth) => action("button.plain", named(text), () => browse(visit, fileSystem, path.slice(0, depth)));
   return el("div.bar",
     el("div.crumbs", { role: "navigation", "aria-label": "Path" },
-      crumb("Top", 0), path.map((each, index) => [" / ", crumb(each.name, index + 1)])),
-    el("div.buttons", action("button", "Download this folder", () => download(visit, fileSystem, path))));
+      crumb("Root", 0), path.map((each, index) => [" / ", crumb(each.name, index + 1)])),
+    el("div.buttons", action("button", "Download this directory", () => download(visit, fileSystem, path))));
 }
 
 function rows(visit, { fileSystem, path, rows, total, start, size: most }) {
-  if (!total) return el("div.card", el("p.muted", "This folder is empty."));
+  if (!total) return el("div.card", el("p.muted", "This directory is empty."));
   const row = (file) => {
     const { name, kind, target, time } = file;
     const enter = () => browse(visit, fileSystem, [...path, file]);
@@ -86,7 +86,7 @@ function rows(visit, { fileSystem, path, rows, total, start, size: most }) {
     return el("tr",
       el("td", ["folder", "link"].includes(kind) ? action("button.plain", [named(name), kind === "folder" && "/"], enter, `Open ${name}`) : named(name),
         target && el("small", "→ ", named(target))),
-      el("td", kind === "file" ? size(file.sizeBytes) : el("span.muted", kind)),
+      el("td", kind === "file" ? size(file.sizeBytes) : el("span.muted", kind === "folder" ? "directory" : kind)),
       el("td", time && Math.abs(time) < LAST_SECOND ? date(time) : "–"),
       el("td", ["folder", "file"].includes(kind) && el("div.buttons", action("button", "Download", save, `Download ${name}`))));
   };
@@ -106,7 +106,7 @@ function rows(visit, { fileSystem, path, rows, total, start, size: most }) {
 function download(visit, fileSystem, path) {
   const line = el("div");
   const say = (severity, text) => {
-    const next = notice(severity, el("b", named(path.at(-1)?.name ?? "Top")), ": ", text);
+    const next = notice(severity, el("b", named(path.at(-1)?.name ?? "Root")), ": ", text);
     if (line.textContent !== next.textContent) line.replaceChildren(next);
   };
   for (const done of dialog.querySelectorAll("#files-downloads .good")) done.parentNode.remove();

@@ -9,7 +9,7 @@ export const link = (place, ...contents) => el("a", { href: address(place), "dat
 const badge = (severity, text) => el(`span.badge.${severity}`, text);
 const lines = (first, second) => [el("div", first), second && el("small", second)];
 const when = (unixTime) => lines(age(unixTime), unixTime && date(unixTime));
-const claim = (row) => row.claim && `claim ${row.claim}`;
+const claim = (row) => row.claim && `PVC ${row.claim}`;
 const health = (fault, good) => (fault ? badge("bad", fault) : badge("good", good));
 const named = (row) => row.volume || row.volumeID;
 const origin = (row) => row.origin && el("small.origin", row.origin);
@@ -72,10 +72,10 @@ function progress(run) {
 }
 
 const runs = table({
-  Run: (row) => lines([`${row.what} `, el("b", row.volume)], `${row.namespace}/${row.name}`),
+  Operation: (row) => lines([`${row.what} `, el("b", row.volume)], `${row.namespace}/${row.name}`),
   Phase: (row) => badge({ Completed: "good", Failed: "bad" }[row.phase] ?? "neutral", row.phase),
   Progress: progress,
-  Time: (row) => lines(age(row.time), row.running ? "created" : "ended"),
+  Time: (row) => lines(age(row.time), row.running ? "created" : "finished"),
   Action: (row) => row.phase !== "Deleting" && buttons(
     mayBeRetried(row) && objectButton("Retry", row),
     objectButton(row.running && row.what !== "check" ? "Cancel" : "Delete", row)),
@@ -94,8 +94,8 @@ function problem(group) {
     whatToDo(group));
 }
 
-const lock = (row) => row.lockedUntil && el("small", `${row.locked ? "Locked until" : "Lock ended"} ${date(row.lockedUntil)}`);
-const access = (bank) => joined(bank.readOnly && "Read-only", bank.at && `as it was on ${date(bank.at)}`, bank.lock && `Lock: ${bank.lock}`);
+const lock = (row) => row.lockedUntil && el("small", `${row.locked ? "Locked until" : "Lock expired"} ${date(row.lockedUntil)}`);
+const access = (bank) => joined(bank.readOnly && "Read-only", bank.at && `point-in-time view of ${date(bank.at)}`, bank.lock && `Object Lock: ${bank.lock}`);
 
 const whereItIs = (row) => joined(claim(row), row.namespace, row.site, row.volumeID.slice(0, 8));
 const backedUpBy = (row) => joined(`${number(row.backups)} backup${row.backups === 1 ? "" : "s"}`, row.policy && `policy ${row.policy}`);
@@ -108,7 +108,7 @@ export function volume(row) {
         el("small", joined(claim(row), `namespace ${row.namespace}`, row.volumeID, backedUpBy(row))), origin(row), newer(row.warnings)),
       volumeButtons(row)),
     el("div.card", history(row.nights)),
-    legend("Stored is what the backups of a night added to the bank."));
+    legend("The bars show how much data each day's backups added to the bank."));
 }
 
 /** `early` shows the rows while only a part of the objects is read. That would give wrong verdicts, such as "No backup". */
@@ -123,11 +123,11 @@ export const LISTS = {
       Volume: (row) => [lines(volumeLink(row), whereItIs(row)), origin(row), newer(row.warnings)],
       State: (row) => lines(badge(row.severity, row.state), backedUpBy(row)),
       "Newest backup": (row) => row.newest && [when(row.newest.time), row.warnings.length > 0 && badge("warning", "Not the newest")],
-      Nights: (row) => strip(row.nights),
+      History: (row) => strip(row.nights),
       Action: volumeButtons,
     }),
     early: table({ Volume: (row) => lines(volumeLink(row), whereItIs(row)), State: () => el("span.muted", "Not known yet") }),
-    legend: () => legend("Nights, from the top: made, consistent, checked, drilled."),
+    legend: () => legend("History has one column per day. Rows from the top: backup, consistent, checked, drill (restore test)."),
   },
   backups: {
     title: "Backups",
@@ -165,8 +165,8 @@ export const LISTS = {
     show: table({
       Bank: (row) => lines(el("b", row.name), joined(row.namespace, row.site)),
       State: (row) => lines(health(row.fault, "Ready"), access(row)),
-      Backups: (row) => lines(number(row.backups), joined(row.stored, row.syncedAt && `listed ${age(row.syncedAt)}`)),
-      "Copies in": (row) => lines(row.copyTo ?? "–", row.uncopied && `${number(row.uncopied)} not copied yet`),
+      Backups: (row) => lines(number(row.backups), joined(row.stored, row.syncedAt && `synced ${age(row.syncedAt)}`)),
+      "Copied to": (row) => lines(row.copyTo ?? "–", row.uncopied && `${number(row.uncopied)} not copied yet`),
       Action: ({ namespace, name, readOnly }) => !readOnly && buttons(
         button("Protect…", "protect", { namespace, bank: name }, `a volume with bank ${name}`),
         button("Back up…", "backup", { namespace, bank: name }, `a volume into bank ${name}`)),

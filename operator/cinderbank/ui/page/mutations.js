@@ -25,7 +25,7 @@ const COUNT = { inputmode: "numeric", pattern: "[0-9]*", placeholder: "none" };
 /** Of a row of the volumes. That of a bank has no volume, so the user names one. */
 function ofVolume(deed, { namespace, volume, volumeID, bank }, looks, form) {
   const title = `${looks.verb} ${volume || volumeID || "a volume"}`;
-  const name = () => !volumeID && field("Name or id of the Cinder volume", "volume", "", REQUIRED);
+  const name = () => !volumeID && field("Name or ID of the Cinder volume", "volume", "", REQUIRED);
   const place = (values) => more(!values.bank || !values.credentials, [field("Bank", "bank", values.bank, REQUIRED), credentials(values.credentials)]);
   return asking({ deed, namespace, volume: volumeID, bank }, { title, subject: `Namespace ${namespace}`, ...looks }, (values) => {
     const { fields = [], skipsForm } = form(values);
@@ -52,14 +52,14 @@ function edit(row) {
     offered = values;
     return {
       fields: [
-        el("div.fields", input("Schedule, as for cron", "schedule", REQUIRED), input("Time zone", "timeZone", { placeholder: "Etc/UTC" })),
+        el("div.fields", input("Schedule (cron)", "schedule", REQUIRED), input("Time zone", "timeZone", { placeholder: "Etc/UTC" })),
         el("div.fields.counts", ["Last", "Hourly", "Daily", "Weekly", "Monthly", "Yearly"].map((it) => input(`Keep ${it.toLowerCase()}`, `keep${it}`, COUNT))),
         more(false, [
           input("Keep all within, such as 3d", "keepWithin"),
-          input("Too old after (RPO), such as 26h", "rpo"),
+          input("RPO (maximum backup age), such as 26h", "rpo"),
           input("PVC labels, such as app=db", "labels"),
           input("Volume names, such as db-*, logs", "volumeNames"),
-          input("Volume ids", "volumeIDs"),
+          input("Volume IDs", "volumeIDs"),
         ]),
       ],
     };
@@ -84,30 +84,30 @@ export const MUTATIONS = {
 
   protect: (row) => ofVolume("protect", row, { verb: "Protect", button: "Create policy" }, (values) => ({
     fields: [
-      field("Name of the policy", "name", values.name, { maxlength: 63, placeholder: "after the volume" }),
+      field("Policy name", "name", values.name, { maxlength: 63, placeholder: "based on the volume name" }),
       el("div.fields",
-        field("Schedule, as for cron", "schedule", values.schedule, REQUIRED),
+        field("Schedule (cron)", "schedule", values.schedule, REQUIRED),
         field("Time zone", "timeZone", Intl.DateTimeFormat().resolvedOptions().timeZone, REQUIRED)),
       el("div.fields.counts",
         field("Keep daily", "keepDaily", values.keepDaily, COUNT),
         field("Keep weekly", "keepWeekly", values.keepWeekly, COUNT),
         field("Keep monthly", "keepMonthly", values.keepMonthly, COUNT)),
-      checkbox("Make the first backup now", "atOnce", true),
+      checkbox("Create the first backup now", "atOnce", true),
     ],
   })),
 
   rollback(row) {
     const { namespace, bank, site, backupID } = row;
     const looks = {
-      title: `Roll back claim ${row.claim}`,
+      title: `Roll back PVC ${row.claim}`,
       subject: ofBackup(row),
       button: "Roll back and restart",
-      waiting: "The operator checks the backups, the claims and the cloud …",
+      waiting: "The operator is checking the backups, the PVCs and the cloud …",
       isGrave: true,
     };
     return asking({ deed: "rollback", namespace, bank, site, backupID }, looks, (values) => ({
       fields: [
-        field("Other claims that go back to the same run", "others", values.others, { maxlength: 2000, placeholder: "none" }),
+        field("Other PVCs to roll back to the same backup run", "others", values.others, { maxlength: 2000, placeholder: "none" }),
         more(!values.credentials, credentials(values.credentials)),
       ],
     }));

@@ -38,14 +38,14 @@ function pager(name, { total, start, rows }, place) {
 }
 
 function catalogAge({ namespace, name, syncedAt }) {
-  const text = syncedAt ? `Backups in the banks as of ${date(syncedAt)} (${age(syncedAt)}).` : `Bank ${namespace}/${name} has not been listed yet.`;
+  const text = syncedAt ? `Backups in the banks as of ${date(syncedAt)} (${age(syncedAt)}).` : `Bank ${namespace}/${name} has not been synced yet.`;
   return el("p.muted.catalog", text, " ", el("button.plain", { "data-key": "sync" }, "Refresh"));
 }
 
 async function syncCatalogs() {
   try {
     const { requested, refusal } = await call("refresh", { namespace: currentPlace().namespace });
-    if (requested && !refusal) announce("good", `Asked the operator to list ${requested} bank${requested === 1 ? "" : "s"} again.`);
+    if (requested && !refusal) announce("good", `Asked the operator to sync ${requested} bank${requested === 1 ? "" : "s"}.`);
     else announce("warning", prose(refusal || "No catalog can be refreshed now. `cinderbank describe bank/NAME` shows its state."));
   } catch (error) {
     announce("bad", error.message);
@@ -72,7 +72,7 @@ function section(name, data, place) {
 function notices({ outage, currentAt, loading, objects, forbidden }) {
   return [
     outage && notice("bad",
-      el("b", outage.title), currentAt && ` This is the state of ${date(currentAt)}.`, " The page keeps trying.",
+      el("b", outage.title), currentAt && ` The data shown is from ${date(currentAt)}.`, " The web UI keeps retrying.",
       el("small", prose(outage.detail))),
     loading && notice("neutral", `Reading the cluster: ${number(objects)} objects so far. The lists are incomplete.`),
     ...forbidden.map((text) => notice("warning", prose(text))),

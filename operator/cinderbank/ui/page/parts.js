@@ -15,7 +15,7 @@ export async function call(action, request, secret = localStorage.token) {
     });
     answer = await response.json();
   } catch {
-    throw new Error("The command `cinderbank ui` does not answer. If it has ended, start it and open its link.");
+    throw new Error("The command `cinderbank ui` is not responding. If it has exited, start it again and open its link.");
   }
   if (!response.ok) throw Object.assign(new Error(answer.error), { isFinal: response.status === 422 });
   return answer;

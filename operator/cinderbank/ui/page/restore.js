@@ -12,9 +12,9 @@ export function restore(row) {
   const backup = { namespace, bank, site, backupID, name };
   return {
     title: `Restore ${row.volume || row.volumeID}`,
-    subject: row.isNewest ? joined("Its newest backup", `site ${site}`, `bank ${namespace}/${bank}`) : ofBackup(row),
+    subject: row.isNewest ? joined("Newest backup", `site ${site}`, `bank ${namespace}/${bank}`) : ofBackup(row),
     button: "Start restore",
-    waiting: "The operator checks the backup and the cloud …",
+    waiting: "The operator is checking the backup and the cloud …",
 
     async prepare() {
       const answer = await call("prepare", backup);
@@ -29,7 +29,7 @@ export function restore(row) {
         field("PersistentVolumeClaim", "claim", "", { placeholder: "none" }),
         credentials(answer.credentials),
       ];
-      const salvage = checkbox("If data is lost, restore zeros in its place", "salvage");
+      const salvage = checkbox("Salvage: restore zeros in place of missing or damaged data", "salvage");
       const isOpen = !answer.credentials || row.fault;
       return { fields: [field("Name of the new volume", "name", newName, AS_IT_WAS), more(isOpen, options, salvage)] };
     },
@@ -41,13 +41,13 @@ export function restore(row) {
         lines: {
           "New volume": joined(plan.target, size(plan.sizeBytes)),
           "Type and zone": joined(plan.type, plan.zone),
-          Claim: plan.claim,
+          PVC: plan.claim,
           Cloud: plan.cloud,
           Credentials: values.credentials,
           "Data as of": plan.snapshotAt,
           "To transfer": size(plan.transferBytes),
         },
-        effect: "The restore creates a new volume. It changes no existing one. The first backup of the new volume is a full backup.",
+        effect: "The restore creates a new volume and does not change existing volumes. The first backup of the new volume is a full backup.",
         warnings,
         async start() {
           await call("start", { restore });
