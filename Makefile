@@ -15,36 +15,36 @@ VENV := .venv/bin
 
 .PHONY: help demo demo-real demo-quick demo-down test test-real chosen-python check nightly bench fmt crds manifest up down status image image-files executable docs
 
-help: ## This list
+help: ## Show this list
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## /\1\t/' | expand -t 14
 
-demo: ## Back up at site A, restore at site B, compare the bytes: on real OpenStack where it can run, else demo-quick
+demo: ## Back up at site A, restore at site B and compare, on real OpenStack if it can run here (otherwise demo-quick)
 	@if $(PYTHON) -m tests.rig preflight demo; then kind=real; else kind=quick; fi; $(MAKE) --no-print-directory demo-$$kind
 
 demo-real: .venv/ready
 	@$(VENV)/python -m tests.demo
 
-demo-quick: .venv/ready ## The demo with two simulated clouds and a bank in a directory: a minute, no root
+demo-quick: .venv/ready ## Run the demo with two simulated clouds and a bank in a directory (one minute, no root)
 	@$(VENV)/python -m tests.demo.quick
 
-demo-down: ## Stop all that the demo has started, and delete its data
+demo-down: ## Stop the demo and delete its data
 	rm -rf .demo
 	@test ! -e .rig || $(PYTHON) -m tests.rig down
 
-test: .venv/ready ## Style, types, import rules and the tests on fakes: five minutes, no root (RINGS=)
+test: .venv/ready ## Run lint, type and import checks and the tests on fakes (five minutes, no root; RINGS= selects suites)
 	@$(VENV)/python -m tests.rings $(or $(RINGS),quick)
 
-test-real: .venv/ready ## The tests on real OpenStack, Kubernetes, S3 and Chromium, and the exhaustive sweeps (RINGS=)
+test-real: .venv/ready ## Run the tests on real OpenStack, Kubernetes, S3 and Chromium, and the exhaustive sweeps (RINGS=)
 	@$(VENV)/python -m tests.rings $(or $(RINGS),real)
 
-check: .venv/ready ## `make test` without the ring `life`
+check: .venv/ready ## Run `make test` without the `life` test suite
 	@$(VENV)/python -m tests.rings style types layers unit crash
 
-nightly: .venv/ready ## Hours, niced: the model 100,000 times, fuzzing, two sites at once, ...
+nightly: .venv/ready ## Run the long tests at low priority (hours): 100,000 model runs, fuzzing, concurrent sites and more
 	@$(VENV)/uv sync --locked --quiet --inexact --group nightly
 	@nice -n 15 $(VENV)/python -m tests.nightly $(PARTS)
 
-bench: ## Beside cinder-backup, restic, borg, ...: writes docs/benchmarks.md (PARTS=, ROUNDS=, QUICK=1, ARGS=)
+bench: ## Benchmark against cinder-backup, restic, borg and others, and write docs/benchmarks.md (PARTS=, ROUNDS=, QUICK=1, ARGS=)
 	@$(PYTHON) -m tests.rig preflight bench
 	@$(MAKE) --no-print-directory .venv/ready
 	@$(VENV)/uv sync --locked --quiet --inexact --group bench
@@ -60,14 +60,14 @@ manifest: .venv/ready ## Copy the version from pyproject.toml, and render deploy
 	@$(VENV)/python deploy/version.py
 	@HELM=$$($(VENV)/python -m tests.rig.helm) && HELM=$$HELM $(VENV)/python deploy/render.py
 
-up: ## Start the rig (about a minute once built)
+up: ## Start the test environment (about a minute once built)
 	@$(PYTHON) -m tests.rig preflight up
 	@$(PYTHON) -m tests.rig up
 
-down: ## Stop the rig and remove its state
+down: ## Stop the test environment and remove its state
 	@$(PYTHON) -m tests.rig down
 
-status: ## What of the rig runs
+status: ## Show which services of the test environment are running
 	@$(PYTHON) -m tests.rig status
 
 image: ## Build the container image (buildah or docker)
@@ -76,10 +76,10 @@ image: ## Build the container image (buildah or docker)
 image-files: ## Build the image with libguestfs, for `cinderbank files`
 	@deploy/image/build.sh files
 
-executable: .venv/ready ## Build the command as one file in dist/, for this kind of machine
+executable: .venv/ready ## Build the CLI as a single executable in dist/, for this platform
 	@PATH="$(CURDIR)/$(VENV):$$PATH" deploy/executable.sh
 
-docs: .venv/ready ## Build the site of the documentation: dist/docs/index.html
+docs: .venv/ready ## Build the documentation site in dist/docs/index.html
 	@$(VENV)/zensical build --strict --clean
 
 # Made anew when the lock changes; `ready` is touched last, so that a killed install is done again.

@@ -1,6 +1,6 @@
 # Allows hooks in one namespace: kubectl apply -n NAMESPACE -f deploy/hooks.yaml
-# Whoever may create a VolumeBackup or a policy there can then run commands in the containers that a Pod lists in its
-# annotation cinderbank.io/hook-containers. See docs/servers.md.
+# Anyone who may create a VolumeBackup or a policy there can then run commands in the containers that a Pod lists in its
+# annotation cinderbank.io/hook-containers. See docs/hooks.md.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:

@@ -1,8 +1,8 @@
-# The alerts of cinderbank; docs/alerts.md says what to do about each. This is a rule file for Prometheus as it is, and
-# the chart makes a PrometheusRule of it (monitoring.enabled).
+# Prometheus alerting rules for cinderbank. docs/alerts.md says what to do about each alert. Use this file directly as a
+# rule file, or let the chart create a PrometheusRule from it (monitoring.enabled).
 #
-# Only the operator that works has metrics of objects. `last_over_time` and `without (instance, pod)` keep an alert the
-# same one when the operator restarts or another replica takes over.
+# Only the leader exports metrics about objects. `last_over_time` and `without (instance, pod)` preserve the identity of
+# an alert when the operator restarts or another replica takes over.
 groups:
 - name: cinderbank
   rules:
@@ -11,7 +11,7 @@ groups:
     for: 10m
     labels: {severity: critical}
     annotations:
-      summary: No cinderbank operator works, so nothing is backed up.
+      summary: No cinderbank operator is active, so nothing is being backed up.
       runbook: docs/alerts.md#cinderbanknooperator
 
   - alert: CinderbankBankNotReady
@@ -66,10 +66,10 @@ groups:
     expr: |
       max without (instance, pod) (last_over_time(cinderbank_policy_ready[10m])) == 0
         or min without (instance, pod) (last_over_time(cinderbank_policy_backups_failing[10m])) == 1
-    for: 4h  # the repeats of a failed backup come first
+    for: 4h  # leaves time for the retries of a failed backup
     labels: {severity: warning}
     annotations:
-      summary: VolumeBackupPolicy {{ $labels.namespace }}/{{ $labels.name }} is not Ready, or its backups or hooks fail.
+      summary: VolumeBackupPolicy {{ $labels.namespace }}/{{ $labels.name }} is not Ready, or its backups or hooks are failing.
       runbook: docs/alerts.md#cinderbankpolicyfailing
 
   - alert: CinderbankDrillFailed
@@ -94,7 +94,7 @@ groups:
     for: 30m
     labels: {severity: warning}
     annotations:
-      summary: The API server refuses the status of an object, so the work on it waits.
+      summary: The API server rejects status updates of an object, which blocks its reconciliation.
       runbook: docs/alerts.md#cinderbankstatusrefused
 
   - alert: CinderbankInternalError
@@ -102,5 +102,5 @@ groups:
     for: 1h
     labels: {severity: warning}
     annotations:
-      summary: The work on an object fails again and again because of a bug in cinderbank.
+      summary: Reconciliation of an object fails repeatedly because of a bug in cinderbank.
       runbook: docs/alerts.md#cinderbankinternalerror

@@ -1,7 +1,7 @@
-# Keys for the S3 store. Prefer this command, so that this file contains no secret:
+# S3 credentials. Prefer this command, so that this file contains no secret:
 #   kubectl create secret generic bank --from-literal=access-key-id=... --from-file=secret-access-key=FILE
-# The keys need to get, put, list and delete objects in the bucket; for an accessMode of ReadOnly get
-# and list are enough.
+# The credentials need permission to get, put, list and delete objects in the bucket. With accessMode ReadOnly, get and
+# list are enough.
 apiVersion: v1
 kind: Secret
 metadata:

@@ -1,4 +1,4 @@
-# The place where backups are stored. `kubectl get bank` must show Ready True before anything else works.
+# The backup repository. `kubectl get bank` must show Ready True before anything else works.
 # If it does not: kubectl get bank main -o wide
 # A site that restores uses the same endpoint, bucket and prefix, and its own `site`. Set its accessMode to
 # ReadOnly if it must never write to the bank.
@@ -14,7 +14,7 @@ spec:
     prefix: backups          # optional
     credentialsSecretRef:
       name: bank
-    # caSecretRef:           # only for a certificate authority of your own
+    # caSecretRef:           # only for a private certificate authority
     #   name: s3-ca          # kubectl create secret generic s3-ca --from-file=ca.crt
   maintenance:
     check:

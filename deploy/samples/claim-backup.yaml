@@ -1,4 +1,4 @@
-# One backup of a PersistentVolumeClaim of the Cinder CSI driver (docs/kubernetes-volumes.md).
+# Backs up a PersistentVolumeClaim (PVC) of the Cinder CSI driver (docs/kubernetes-volumes.md).
 apiVersion: cinderbank.io/v1alpha1
 kind: VolumeBackup
 metadata:
@@ -6,7 +6,7 @@ metadata:
 spec:
   source:
     persistentVolumeClaim:
-      name: db-data          # kubectl get pvc; in this namespace, Bound; a Pod may use it
+      name: db-data          # a Bound PVC in this namespace; it may be in use
   cloudCredentialsRef:
     secretName: openstack    # credentials of the project in which the driver creates its volumes
     cloudName: openstack

@@ -1,4 +1,4 @@
-# A claim that is filled from the newest backup of a claim with its namespace and name (docs/kubernetes-volumes.md).
+# A PVC that is populated from the newest backup of a PVC with the same namespace and name (docs/restore-pvc.md).
 # It stays Pending if there is none, unless the policy has spec.restore.emptyIfNone. Watch it: kubectl describe pvc uploads
 apiVersion: v1
 kind: PersistentVolumeClaim
@@ -13,4 +13,4 @@ spec:
   dataSourceRef:
     apiGroup: cinderbank.io
     kind: VolumeBackupPolicy
-    name: nightly            # it has the bank and the credentials
+    name: nightly            # the policy provides the bank and the credentials

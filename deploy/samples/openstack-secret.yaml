@@ -18,5 +18,5 @@ stringData:
           application_credential_id: FILL-IN
           application_credential_secret: FILL-IN
         region_name: RegionOne
-  # cacert: |                # only for a certificate authority of your own
+  # cacert: |                # only for a private certificate authority
   #   -----BEGIN CERTIFICATE-----

@@ -23,7 +23,7 @@ spec:
       bankRef:
         name: main
   drill:
-    interval: 168h           # once a week, a backup of each volume is restored, compared and deleted again
+    interval: 168h           # a weekly restore test of each volume, into a scratch volume
   retention:
     keepLast: 3
     keepDaily: 7

@@ -1,6 +1,6 @@
-# One new volume from one backup. Watch it: kubectl get vrs -w; the new volume's id is in the column
-# Restored-Volume (status.volumeID) and is to be used once the phase is Completed.
-# It runs once and never touches the old volume. Deleting this object leaves the new volume alone.
+# Restores one backup into a new volume. Watch it with `kubectl get vrs -w`. The column Restored-Volume
+# (status.volumeID) shows the ID of the new volume, which you can use once the phase is Completed. The restore runs once
+# and never changes the original volume. Deleting this object keeps the new volume.
 apiVersion: cinderbank.io/v1alpha1
 kind: VolumeRestore
 metadata:
@@ -16,7 +16,7 @@ spec:
     #   selector:            # instead of backupID: the newest matching backup, docs/restore.md
     #     volumeName: db
     #     asOf: "2026-11-22T12:00:00Z"
-    # recoveryPointRef:      # or one of kubectl get rp
+    # recoveryPointRef:      # or a RecoveryPoint from `kubectl get rp`
     #   name: ...
   cloudCredentialsRef:
     secretName: openstack

@@ -35,13 +35,13 @@ spec:
 {{- define "cinderbank.volumePolicy" -}}
 {{- $root := index . 0 -}}
 {{ include "cinderbank.policy" (list $root (index . 1) "persistentvolumes" "CREATE" "DELETE") }}
-  # Whoever may create Pods and any PersistentVolume can mount the files of a node, by one with a hostPath.
+  # Anyone who may create Pods and arbitrary PersistentVolumes can mount the files of a node through a hostPath volume.
   validations:
   - expression: object == null || (has(object.spec.csi) && object.spec.csi.driver == 'cinder.csi.openstack.org')
     message: cinderbank may create only PersistentVolumes of the Cinder CSI driver
   - expression: >-
       object == null || (object.spec.?claimRef.?namespace.orValue('') != '' && object.spec.?claimRef.?name.orValue('') != '')
-    message: cinderbank may create only PersistentVolumes that are reserved for a claim
+    message: cinderbank may create only PersistentVolumes that are reserved for a PVC
   {{- with $root.Values.namespaces }}
   - expression: >-
       object == null || object.spec.?claimRef.?namespace.orValue('') in {{ append . $root.Release.Namespace | uniq | toJson }}

@@ -5,7 +5,7 @@ metadata:
   name: cinderbank-devices:{{ .Release.Namespace }}
   labels: {{- include "cinderbank.labels" . | nindent 4 }}
 rules:
-- apiGroups: [""]  # one for each volume that a Job gets; an admission policy limits this right
+- apiGroups: [""]  # one for each volume that a Job gets; restricted by an admission policy
   resources: ["persistentvolumes"]
   verbs: ["get", "create", "delete"]
 - apiGroups: [""]  # whether a node is in the zone of the volume

@@ -1,5 +1,5 @@
 {{- if (.Values.webIdentity).roles -}}
-# The subject of the token with which Jobs assume roles. It has no rights in Kubernetes.
+# The subject of the token with which Jobs assume roles. It has no permissions in Kubernetes.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -9,7 +9,7 @@ metadata:
 automountServiceAccountToken: false
 ---
 {{ end -}}
-# What the operator makes the Pods of its Jobs from; it adds arguments and the job's Secret.
+# The template for the Pods of Jobs. The operator adds the arguments and the Job's Secret.
 apiVersion: v1
 kind: PodTemplate
 metadata:
@@ -48,7 +48,7 @@ template:
       {{- end }}
       resources: {{- toYaml .Values.jobs.resources | nindent 8 }}
 ---
-# What the operator makes in its own namespace and in no other: Jobs with what belongs to them, and notes.
+# Permissions in the operator's own namespace, for Jobs, their related objects, and bookkeeping.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -66,12 +66,12 @@ rules:
 - apiGroups: [""]  # delete: a Pod whose node is lost
   resources: ["pods"]
   verbs: ["list", "delete"]
-- apiGroups: [""]  # how far a job is
+- apiGroups: [""]  # read the progress of a Job
   resources: ["pods/log"]
   verbs: ["get"]
-- apiGroups: [""]  # what a job is to do, with its credentials; it goes with the Job
+- apiGroups: [""]  # the task and credentials of a Job; deleted with the Job
   resources: ["secrets"]
-  verbs: ["get", "create", "patch"]  # patch: S3 keys that are renewed while it runs
+  verbs: ["get", "create", "patch"]  # patch: S3 credentials that are renewed while it runs
 - apiGroups: [""]  # what deleted namespaces have left in a cloud
   resources: ["configmaps"]
   verbs: ["list", "create", "delete"]

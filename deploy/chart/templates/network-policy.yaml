@@ -2,7 +2,7 @@
 {{- if .enabled }}
 {{- /* fd00:ec2::254 is the metadata service of EC2. */}}
 {{- $deny := concat (list "169.254.0.0/16" "fe80::/10" "fd00:ec2::254/128") .deny }}
-# Keeps the operator and its jobs from addresses that a BackupBank or a clouds.yaml has no business with.
+# Blocks egress of the operator and its Jobs to addresses that a BackupBank or a clouds.yaml must not use.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

@@ -32,7 +32,7 @@ metadata:
   namespace: {{ .Release.Namespace }}
   labels: {{- include "cinderbank.labels" . | nindent 4 }}
 spec:
-  # One works, the others stand by (replicas.yaml). So an update starts the new Pod first.
+  # Only the leader is active (replicas.yaml), so an update can start the new Pod first.
   replicas: {{ .Values.replicas }}
   strategy:
     type: RollingUpdate

@@ -6,7 +6,7 @@ metadata:
   name: cinderbank-persistent-volumes:{{ .Release.Namespace }}
   labels: {{- include "cinderbank.labels" . | nindent 4 }}
 rules:
-- apiGroups: [""]  # get: which Cinder volume a claim has; create, delete: those of our restores
+- apiGroups: [""]  # get: find the Cinder volume of a PVC; create, delete: restored volumes
   resources: ["persistentvolumes"]
   verbs: ["get", "create", "delete"]
 - apiGroups: [""]  # whether the driver's nodes know the zone of a new volume

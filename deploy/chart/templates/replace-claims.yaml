@@ -1,15 +1,15 @@
 {{- if .Values.replaceClaims }}
-# Admission policies limit these rights.
+# Admission policies restrict these permissions.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: cinderbank-replace-claims:{{ .Release.Namespace }}
   labels: {{- include "cinderbank.labels" . | nindent 4 }}
 rules:
-- apiGroups: [""]  # our finalizer, which holds the old claim until none of a set is in use
+- apiGroups: [""]  # set the finalizer that holds the old PVC until no PVC of the set is in use
   resources: ["persistentvolumeclaims"]
   verbs: ["patch"]
-- apiGroups: [""]  # those that use the old claim
+- apiGroups: [""]  # restart the Pods that use the old PVC
   resources: ["pods"]
   verbs: ["list", "delete"]
 - apiGroups: [""]  # whether the new PVC would be admitted once the old one is gone
@@ -18,7 +18,7 @@ rules:
 - apiGroups: ["apps"]  # whether their volumeClaimTemplates fit the new volume
   resources: ["statefulsets"]
   verbs: ["list"]
-- apiGroups: ["apps"]  # ends the back-off of a StatefulSet that could not create Pods on the old claims
+- apiGroups: ["apps"]  # ends the back-off of a StatefulSet that could not create Pods on the old PVCs
   resources: ["statefulsets/status"]
   verbs: ["patch"]
 ---

@@ -8,7 +8,7 @@ metadata:
   name: cinderbank-replace-volumes:{{ .Release.Namespace }}
   labels: {{- include "cinderbank.labels" . | nindent 4 }}
 rules:
-- apiGroups: [""]  # keep the old volume of a claim, and give it back; an admission policy limits this right
+- apiGroups: [""]  # retain the old volume of a PVC, and rebind it; restricted by an admission policy
   resources: ["persistentvolumes"]
   verbs: ["patch"]
 ---
@@ -23,7 +23,7 @@ rules:
     expression: oldObject.metadata.?annotations.orValue({})
   - name: phase
     expression: oldObject.?status.?phase.orValue('')
-  - name: isUnchanged  # as in the dry run that tests this right
+  - name: isUnchanged  # as in the dry run that tests this permission
     expression: object.spec == oldObject.spec && variables.annotations == variables.oldAnnotations
   validations:
   - expression: >-
@@ -60,8 +60,8 @@ rules:
       && object.spec.persistentVolumeReclaimPolicy == 'Retain'
       && {{- include "cinderbank.sameBut" (list "object.spec.claimRef" "oldObject.spec.claimRef" "uid") | nindent 6 }}))
     message: >-
-      cinderbank may only free a Released PersistentVolume that it has kept, for a claim of the same namespace and name, and
-      take that back
+      cinderbank may only free a Released PersistentVolume that it has retained, for a PVC of the same namespace and name, or
+      revert that change
     reason: Forbidden
 ---
 {{ include "cinderbank.policy" (list . "cinderbank-replace-claims" "persistentvolumeclaims" "UPDATE") }}

@@ -10,7 +10,7 @@ affinity:
             app.kubernetes.io/name: cinderbank
             app.kubernetes.io/component: operator
 {{- end -}}
-# Only the operator that holds the Lease `cinderbank-operator` works, also while an update replaces a single one.
+# Leader election. Only the holder of the Lease `cinderbank-operator` is active, even during a rolling update.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -18,7 +18,7 @@ metadata:
   namespace: {{ .Release.Namespace }}
   labels: {{- include "cinderbank.labels" . | nindent 4 }}
 rules:
-- apiGroups: ["coordination.k8s.io"]  # a right to create cannot be limited to a name
+- apiGroups: ["coordination.k8s.io"]  # the create verb cannot be limited to a name
   resources: ["leases"]
   verbs: ["create"]
 - apiGroups: ["coordination.k8s.io"]

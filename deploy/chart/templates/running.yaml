@@ -1,4 +1,4 @@
-# The operator writes here how many backups and restores are not finished.
+# The operator records the number of unfinished backups and restores here.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -29,11 +29,11 @@ spec:
   validations:
   - expression: "!has(oldObject.data) || oldObject.data.all(kind, oldObject.data[kind] == '0')"
     messageExpression: >-
-      'cinderbank is removed while work runs (backups: ' + oldObject.data.backups + ', restores: '
+      'cinderbank is being uninstalled with unfinished operations (backups: ' + oldObject.data.backups + ', restores: '
       + oldObject.data.restores + '). Their snapshots, volumes and images stay in the cloud, and they cannot finish or be deleted.'
-      + (oldObject.data.?swaps.orValue('0') == '0' ? '' : ' Claims that are being replaced (' + oldObject.data.swaps
+      + (oldObject.data.?swaps.orValue('0') == '0' ? '' : ' PVCs that are being replaced (' + oldObject.data.swaps
       + ') may stay Terminating, and their applications down.')
-      + ' Install cinderbank again, and they continue. To list them: kubectl get vbk,vrs -A'
+      + ' Reinstall cinderbank to resume them. To list them: kubectl get vbk,vrs -A'
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

@@ -5,7 +5,7 @@ metadata:
   name: cinderbank-watch-claims:{{ .Release.Namespace }}
   labels: {{- include "cinderbank.labels" . | nindent 4 }}
 rules:
-- apiGroups: [""]  # new claims that name a policy; without this right it lists them every two minutes
+- apiGroups: [""]  # new PVCs that name a policy; without this permission, the operator lists them every two minutes
   resources: ["persistentvolumeclaims"]
   verbs: ["watch"]
 ---

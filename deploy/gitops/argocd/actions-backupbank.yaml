@@ -1,11 +1,11 @@
-# The button of a BackupBank in Argo CD: check makes a BankCheck, which looks once whether all that the
-# backups need is there. It hangs below the bank in Argo CD, and goes when the bank's object goes.
+# Argo CD action for a BackupBank. It creates a BankCheck, which checks that all data of the backups exists. Argo CD
+# shows the BankCheck below the BackupBank, and it is deleted with the BackupBank.
 discovery.lua: |
   return {
     check = {
       -- The BankCheck's name is the bank's and 15 characters more; 63 is the most that there may be.
       disabled = #obj.metadata.name > 48 or obj.metadata.deletionTimestamp ~= nil,
-      displayName = "Check that all is there",
+      displayName = "Check for missing data",
       iconClass = "fa fa-fw fa-stethoscope",
     },
   }

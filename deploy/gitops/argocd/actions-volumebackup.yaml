@@ -1,4 +1,4 @@
-# Buttons of a VolumeBackup in Argo CD: cancel while it works; hold and release its data at any time.
+# Argo CD actions for a VolumeBackup: cancel it while it is running, and set or release a hold at any time.
 discovery.lua: |
   local status = obj.status or {}
   local ended = status.phase == "Completed" or status.phase == "Failed" or status.phase == "Canceled"

@@ -1,5 +1,5 @@
-# Buttons of a VolumeBackupPolicy in Argo CD: trigger runs it now; suspend and resume its schedule.
-# What Git says of spec.trigger or spec.suspend comes back with the next sync; what it leaves out stays.
+# Argo CD actions for a VolumeBackupPolicy: start a run, and suspend or resume the schedule. If Git sets spec.trigger or
+# spec.suspend, the next sync reverts the field to that value.
 discovery.lua: |
   local leaves = obj.metadata.deletionTimestamp ~= nil
   local suspended = obj.spec.suspend == true

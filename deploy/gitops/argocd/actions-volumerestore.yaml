@@ -1,4 +1,4 @@
-# The button of a VolumeRestore in Argo CD: cancel while it works.
+# Argo CD action for a VolumeRestore: cancel it while it is running.
 discovery.lua: |
   local status = obj.status or {}
   local ended = status.phase == "Completed" or status.phase == "Failed" or status.phase == "Canceled"

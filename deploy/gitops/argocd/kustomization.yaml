@@ -1,7 +1,7 @@
-# What Argo CD must know of our kinds, as entries of its ConfigMap argocd-cm; docs/gitops.md.
+# Health checks and actions for Argo CD, as entries of its ConfigMap argocd-cm. See docs/gitops.md.
 #   kubectl apply --server-side --field-manager=cinderbank-gitops -k deploy/gitops/argocd
-# Server-side, so that only these entries are written and what else argocd-cm holds stays. Never without
-# --server-side. Where argocd-cm itself is in Git, add these files to its own configMapGenerator.
+# Always use --server-side, which preserves the other entries of argocd-cm. If you manage argocd-cm in Git, add these
+# files to its configMapGenerator instead.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: argocd

@@ -1,4 +1,4 @@
-# The operator from its own repository; the team's bank and backups from the team's.
+# Installs the operator from its own repository, and a team's bank and backups from the team's repository.
 apiVersion: source.toolkit.fluxcd.io/v1
 kind: GitRepository
 metadata:
@@ -24,8 +24,8 @@ spec:
   images:
   - name: localhost/cinderbank
     newName: registry.example.org/cinderbank  # FILL-IN
-  prune: true                # but for the CRDs, which carry prune: disabled
-  wait: true                 # until CRDs and Deployment are there
+  prune: true                # except for the CRDs, which carry prune: disabled
+  wait: true                 # until the CRDs and the Deployment are ready
   timeout: 5m
 ---
 apiVersion: source.toolkit.fluxcd.io/v1
@@ -55,6 +55,6 @@ spec:
     name: shop
   path: ./backups
   targetNamespace: shop
-  prune: true                # takes objects away, never what is in the bank: docs/gitops.md
+  prune: true                # keeps backups in the bank, unless their deletionPolicy is Delete: docs/gitops.md
   wait: true
   timeout: 6h                # longer than the longest backup or restore that is in Git

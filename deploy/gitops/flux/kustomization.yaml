@@ -1,4 +1,4 @@
-# A whole example for Flux: fill in flux.yaml, look at `kubectl kustomize deploy/gitops/flux`; docs/gitops.md.
+# A complete example for Flux (docs/gitops.md). Fill in flux.yaml, and preview it: kubectl kustomize deploy/gitops/flux
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

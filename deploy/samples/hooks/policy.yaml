@@ -1,5 +1,5 @@
 # Hooks for PostgreSQL, for MariaDB or MySQL, and for any file system. Keep those that you need.
-# The namespace and the Pods must allow hooks first: see docs/servers.md.
+# The namespace and the Pods must allow hooks first: see docs/hooks.md.
 apiVersion: cinderbank.io/v1alpha1
 kind: VolumeBackupPolicy
 metadata:

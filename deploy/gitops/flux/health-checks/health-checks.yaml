@@ -1,5 +1,5 @@
-# What Flux is to make of our kinds: what kstatus says, and `failed` for what has ended well and has found
-# damage, or a policy whose backups are too old. The expressions stand here once; the aliases (*) repeat them.
+# Health checks for Flux. They follow kstatus, and also report `failed` for a completed object that found damage, and
+# for a policy whose backups are too old. YAML aliases (*) repeat the expressions for each kind.
 apiVersion: kustomize.toolkit.fluxcd.io/v1
 kind: Kustomization
 metadata:

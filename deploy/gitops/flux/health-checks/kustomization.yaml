@@ -1,6 +1,6 @@
-# Gives every Flux Kustomization that carries the label cinderbank.io/health-checks=true the expressions
-# of health-checks.yaml. As `components: [.../deploy/gitops/flux/health-checks]`, a URL or a path, in the
-# kustomization.yaml that holds your Flux Kustomizations. It replaces healthCheckExprs of their own.
+# Adds the expressions of health-checks.yaml to every Flux Kustomization with the label
+# cinderbank.io/health-checks=true, replacing its own healthCheckExprs. To use it, add the URL or path of this directory
+# to `components` in the kustomization.yaml that lists your Flux Kustomizations.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 patches:
