@@ -119,7 +119,7 @@ def a_backup_has_the_hooks_of_its_policy(page):
     plan, result = page.do("backup", "create", volume=volume["volumeID"])
     assert plan["lines"]["Hooks that run"] and page.new == [("VolumeBackup", result["search"])]
     page.site.run(1)
-    assert "has not ended" in page.plan("backup", volume=volume["volumeID"])["warnings"][0]
+    assert "has not finished" in page.plan("backup", volume=volume["volumeID"])["warnings"][0]
     page.site.run(3 * MINUTE)
     [row] = page.rows("backups", name=result["search"])
     assert (row["volumeID"], row["fault"], row["consistent"]) == (volume["volumeID"], "", True)
@@ -133,13 +133,13 @@ def a_backup_is_canceled_and_retried(page):
     page.do("cancel", "patch", what="backup", name=name)
     page.site.run(MINUTE)
     assert page.rows("activity", name=name, phase="Canceled")
-    with pytest.raises(InvalidSpec, match="has ended"):
+    with pytest.raises(InvalidSpec, match="has finished"):
         page.plan("cancel", what="backup", name=name)
     again = page.do("retry", "create", what="backup", name=name)[1]["search"]
     assert page.new == [("VolumeBackup", again)]
     late = page.plan("cancel", what="backup", name=again)
     page.site.run(11 * MINUTE)
-    with pytest.raises(InvalidSpec, match="has ended"):
+    with pytest.raises(InvalidSpec, match="has finished"):
         page.deeds.confirm(late)
     assert page.rows("backups", name=again, volume="files", fault="")
 
@@ -218,7 +218,7 @@ def a_policy_selects_by_no_name_that_means_another_volume(page):
 def claims_that_were_frozen_together_go_back_together(page):
     first = page.backup_of_claim("data-db-0", -1)
     alone = page.plan("rollback", **first, others="")
-    assert alone["lines"]["Pods that restart"] == "db-0" and "present data: wal" in alone["warnings"][-1], alone
+    assert alone["lines"]["Pods that restart"] == "db-0" and "current data: wal" in alone["warnings"][-1], alone
     assert page.plan("rollback", **first, others="absent")["problem"]["reason"] == "NoBackupFits"
     plan, _ = page.do("rollback", "create", **first)
     assert plan["lines"]["Pods that restart"] == "db-0, wal-0" and len(page.new) == 2
@@ -335,7 +335,7 @@ def what_the_page_does_not_offer_is_refused(page):
         ("delete", {"what": "backup", "name": "../secrets/bank"}, "request.name"),
         ("backup", {"volume": "files", "bank": "absent"}, "no BackupBank 'absent'"),
         ("backup", {}, "request.volume is empty"),
-        ("rollback", of_no_claim, "is not of a claim"),
+        ("rollback", of_no_claim, "is not a backup of a PVC"),
     ):
         with pytest.raises(InvalidSpec, match=said):
             page.plan(deed, **request)

@@ -74,7 +74,7 @@ def test_a_ticket_is_needed_and_works_only_here(server: Server) -> None:
 def test_a_ticket_grows_old(server: Server) -> None:
     server.downloads = Downloads(ticket_seconds=0)
     assert status(server, ticket := issue(server, 1, b"x")) == 410
-    assert "has not begun" in ended(server, ticket)[1]
+    assert "did not start" in ended(server, ticket)[1]
 
 
 def test_a_name_cannot_change_the_headers(server: Server) -> None:
