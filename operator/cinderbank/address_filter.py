@@ -48,7 +48,7 @@ class AddressDenied(NewConnectionError):
 
     def __init__(self, host: str, address: str) -> None:
         self.text = (
-            f"{host} is at {address}, and the operator does not connect to such addresses; name another host, or ask"
+            f"{host} is at {address}, and the operator does not connect to such addresses; use another host, or ask"
             " its administrator (CINDERBANK_DENIED_NETWORKS, CINDERBANK_ALLOW_LOOPBACK)"
         )
         Exception.__init__(self, self.text)
@@ -100,7 +100,7 @@ class _Timed(RawIOBase):
         left = PATIENCE_SECONDS if self._left_seconds is None else self._left_seconds - (time.monotonic() - began)
         self._left_seconds = left + count * self.seconds_per_byte
         if self._left_seconds < 0:
-            raise TimeoutError("the answer comes too slowly")
+            raise TimeoutError("the response is arriving too slowly")
         return count
 
 

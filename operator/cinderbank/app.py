@@ -228,7 +228,7 @@ class Operator:
         self._resync.start()
         while not self._stop.wait(1.0):
             if not self._informer.alive() or not self._workers.alive():
-                log.error("a thread of the operator has ended unexpectedly; the process ends so that it is restarted")
+                log.error("a thread of the operator has ended unexpectedly; the process exits so that it is restarted")
                 return 1
         log.info("stopping")
         return 0
@@ -241,7 +241,7 @@ class Operator:
         self._informer.stop(max(1.0, deadline - time.monotonic()))
         idle = self._workers.join(max(1.0, deadline - time.monotonic()))
         if not idle:
-            log.warning("some ticks are still running; the next operator continues from their intents")
+            log.warning("some reconciliations are still running; the next operator will resume them")
         for jobs in self._jobs:
             jobs.close()
         self._context.events.close(1.0)

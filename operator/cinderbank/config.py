@@ -41,28 +41,30 @@ class Settings(BaseModel):
     model_config = ConfigDict(frozen=True, extra="forbid", use_attribute_docstrings=True)
 
     namespaces: tuple[Namespace, ...] = ()
-    """Comma-separated list of namespaces to serve. Empty: the whole cluster. With a list the operator needs no rights
-    outside of these namespaces."""
+    """Comma-separated list of namespaces to serve. If empty, the operator serves the whole cluster. With a list, it
+    needs no RBAC permissions outside these namespaces."""
     log_format: LogFormat = "json"
-    """`json` writes one JSON object per line, `text` is for people."""
+    """Log format. `json` writes one JSON object per line, and `text` is human-readable."""
     log_level: LogLevel = "info"
-    """Lowest level of log lines: `debug`, `info`, `warning` or `error`."""
+    """Minimum log level: `debug`, `info`, `warning` or `error`."""
     # The kubelet and Prometheus connect from outside of the Pod.
     listen_address: str = Field(default="::", min_length=1)
     """Address on which /healthz, /readyz and /metrics are served. `::` means every IPv6 and IPv4 address."""
     listen_port: int = Field(default=8080, ge=0, le=65_535)
-    """Port on which they are served; 0 selects any free port."""
+    """Port on which /healthz, /readyz and /metrics are served. The value 0 selects any free port."""
     max_concurrent_ticks: int = Field(default=8, ge=1, le=64)
-    """Maximum number of custom resources that are processed at once. Each takes one thread and a few API calls; the
-    data of volumes is moved by jobs."""
+    """Maximum number of concurrent reconciliations. Each uses one thread and a few API calls. Volume data is
+    transferred by jobs, which do not count toward this limit."""
     job_runner: Literal["auto", "kubernetes", "processes"] = "auto"
-    """Where transfers, checks and collections run. `kubernetes`: as Jobs in the operator's namespace, on any node, made
-    from the PodTemplate `cinderbank-job`; they continue while the operator restarts. `processes`: in the operator's own
-    Pod, and they end with it. `auto`: `kubernetes` if the operator runs in a Pod, else `processes`."""
+    """Where transfers, checks and garbage collection run. With `kubernetes`, they run on any node as Jobs in the
+    operator's namespace, created from the PodTemplate `cinderbank-job`, and survive a restart of the operator. With
+    `processes`, they run in the operator's Pod and stop with it. `auto` selects `kubernetes` if the operator runs in a
+    Pod, and otherwise `processes`."""
     max_concurrent_transfers: int | None = Field(default=None, ge=1, le=1000)
-    """Maximum number of transfers of one namespace that run at once; one more may run for another namespace. Other
-    backups and restores wait in phase Queued. If not set: 8 as Kubernetes Jobs, 2 as processes. Each takes some 180
-    MiB of memory, up to 400 with a distant store, and, while it moves data, more than one CPU if available."""
+    """Maximum number of concurrent transfers of one namespace. One additional transfer may run for another namespace.
+    Other backups and restores wait in phase Queued. Defaults to 8 with Kubernetes Jobs and 2 with processes. Each
+    transfer uses about 180 MiB of memory (up to 400 MiB with a high-latency object store), and more than one CPU if
+    available."""
     resync_interval_seconds: PositiveSeconds = 600
     """Interval at which all custom resources are listed, to find changes that a watch has missed. A watch that is
     interrupted for too long loses deletions."""
@@ -72,53 +74,56 @@ class Settings(BaseModel):
     kube_connect_timeout_seconds: PositiveSeconds = 5
     """Timeout for connecting to the Kubernetes API."""
     kube_read_timeout_seconds: PositiveSeconds = 30
-    """Timeout for an answer of the Kubernetes API."""
+    """Timeout for a response from the Kubernetes API."""
     connection_cache_size: int = Field(default=64, ge=1, le=10_000)
     """Maximum number of OpenStack connections, and of S3 clients, that are kept open."""
     cloud_requests_per_second: float = Field(default=10, ge=1, le=10_000)
-    """Maximum number of requests per second to each endpoint (host and port) of an OpenStack cloud, of all namespaces
-    together. After a pause, as many more are sent at once. It falls while the cloud answers 429, 503 or Retry-After. The
-    default leaves half of the 20 that public clouds allow a project to others, such as the cluster's Cinder CSI driver.
-    Raise it for a cloud without such limits."""
+    """Rate limit in requests per second for each OpenStack endpoint (host and port), shared by all namespaces. After an
+    idle period, a burst of that many additional requests is allowed. The rate is reduced while the cloud responds with
+    429, 503 or Retry-After. Public clouds allow a project about 20 requests per second, and the default leaves half of
+    that for other clients, such as the Cinder CSI driver. Raise it for a cloud without such limits."""
     shutdown_grace_seconds: PositiveSeconds = 20
     """How long the operator waits for current work after SIGTERM. The grace period of the Pod must be longer."""
 
     csi_auth_urls: tuple[str, ...] = ()
     """Comma-separated Keystone URLs (`auth_url` in clouds.yaml) of the clouds whose volumes may become
     PersistentVolumes (spec.target.persistentVolumeClaim of a VolumeRestore). List those that this cluster's Cinder CSI
-    driver uses. Empty: none is allowed. See docs/kubernetes-volumes.md."""
+    driver uses. If empty, no cloud is allowed. See docs/restore-pvc.md."""
     devices: bool = False
-    """`true`: Jobs read and write volumes as block devices where they can, which for much data is faster than through
-    Glance. It needs Kubernetes Jobs, `CINDERBANK_CSI_AUTH_URLS` and the rights in deploy/devices.yaml. The chart's value
-    `devices.enabled` sets it and grants them. See docs/transport.md."""
+    """If `true`, Jobs read and write volumes as block devices where possible, which is faster than Glance for large
+    amounts of data. It requires Kubernetes Jobs, `CINDERBANK_CSI_AUTH_URLS` and the RBAC permissions in
+    deploy/devices.yaml. The chart's value `devices.enabled` sets it and grants the permissions. See
+    docs/transport.md."""
     cross_az_attach: bool = False
-    """`true`: a volume is used as a device even if no node is in its availability zone. Set it if Nova has
-    `cross_az_attach`, as in clouds whose zones for volumes are not those for servers."""
+    """If `true`, the Device transport is used even if no node is in the availability zone of the volume. Set it if Nova
+    has `cross_az_attach` enabled, as in clouds with different zones for volumes and servers."""
     denied_networks: tuple[IPv4Network | IPv6Network, ...] = ()
-    """Comma-separated networks, such as `10.96.0.0/12`, in which no cloud and no S3 store may be. List what the operator
-    can reach and its users should not. Link-local addresses and the metadata services of clouds are always denied. See
-    docs/security.md."""
+    """Comma-separated networks, such as `10.96.0.0/12`, in which OpenStack and S3 endpoints are denied. List the
+    networks that the operator can reach but its users should not. Link-local addresses and cloud metadata services are
+    always denied. See docs/security.md."""
     allow_loopback: bool = False
-    """`true`: a cloud or an S3 store may be at a loopback address, such as a proxy in the operator's Pod. That needs
-    `CINDERBANK_JOB_RUNNER=processes`, because Jobs have Pods of their own."""
+    """If `true`, an OpenStack or S3 endpoint may have a loopback address, such as a proxy in the operator's Pod. This
+    requires `CINDERBANK_JOB_RUNNER=processes`, because Jobs run in separate Pods."""
     web_identity_roles: tuple[RoleOfNamespace, ...] = ()
-    """Comma-separated pairs `NAMESPACE=ARN`: the roles that the BackupBanks of a namespace may assume with the operator's
-    token (spec.s3.webIdentity). Empty: none. The chart's value `webIdentity.roles` sets it. See docs/credentials.md."""
+    """Comma-separated `NAMESPACE=ARN` pairs, which list the roles that the BackupBanks of a namespace may assume with
+    the operator's token (spec.s3.webIdentity). If empty, no role is allowed. The chart's value `webIdentity.roles` sets
+    it. See docs/credentials.md."""
     sts_endpoints: tuple[Annotated[str, Field(pattern=ENDPOINT_PATTERN)], ...] = ()
-    """Comma-separated URLs to which that token may be sent, such as `https://sts.eu-west-1.amazonaws.com`. The first is
-    for BackupBanks that name none. The chart's value `webIdentity.stsEndpoints` sets it."""
+    """Comma-separated STS URLs to which the web identity token may be sent, such as
+    `https://sts.eu-west-1.amazonaws.com`. The first one is the default for BackupBanks. The chart's value
+    `webIdentity.stsEndpoints` sets it."""
     web_identity_token_file: str = Field(default="/run/cinderbank-identity/token", pattern="^/")
-    """The file with that token, in the Pods of the operator and of its Jobs. Its audience must not be the Kubernetes
-    API."""
+    """Path of the web identity token in the Pods of the operator and its Jobs. The audience of the token must not be
+    the Kubernetes API."""
 
     status_writes_per_second: float | None = Field(default=None, gt=0, le=1000)
-    """Deprecated: limit the operator with API Priority and Fairness of Kubernetes. Maximum number of status updates per
-    second, of all objects together. If not set: no limit, or 5 if `CINDERBANK_STATUS_WRITE_BURST` is set."""
+    """Deprecated: limit the operator with Kubernetes API Priority and Fairness. Maximum total number of status updates
+    per second. By default there is no limit, or a limit of 5 if `CINDERBANK_STATUS_WRITE_BURST` is set."""
     status_write_burst: int = Field(default=20, ge=1, le=10_000)
-    """Deprecated: limit the operator with API Priority and Fairness of Kubernetes. Number of status updates that may
-    exceed `CINDERBANK_STATUS_WRITES_PER_SECOND` at once."""
+    """Deprecated: limit the operator with Kubernetes API Priority and Fairness. Number of status updates that may
+    exceed `CINDERBANK_STATUS_WRITES_PER_SECOND` in a burst."""
     progress_interval_seconds: PositiveSeconds = 10
-    """Deprecated: remove it, and the interval is 10 seconds. Least time between two status updates of an object that
+    """Deprecated: remove it to use an interval of 10 seconds. Minimum time between two status updates of an object that
     change only its progress."""
 
     @property
@@ -213,11 +218,11 @@ def settings_reference() -> str:
         [
             "# Settings",
             "",
-            "Environment variables of `cinderbank operator`, which reads them once, at start. With an invalid",
-            "value, or a `CINDERBANK_` name that is not in this table, it does not start and ends with exit",
-            "status 64. `cinderbank operator --help` lists the options that override some of them.",
+            "`cinderbank operator` reads these environment variables once, at startup. If it finds an invalid",
+            "value, or a `CINDERBANK_` name that is not in this table, it exits with",
+            "code 64. `cinderbank operator --help` lists the options that override some of them.",
             "",
-            "| variable | default | description |",
+            "| Variable | Default | Description |",
             "|---|---|---|",
             *rows,
             "",

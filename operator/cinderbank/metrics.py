@@ -44,7 +44,10 @@ GAUGES = {
     "bank_intact": (NAMED, "1 if the last BankCheck of the whole bank found no damage, else 0."),
     "bank_copy_lag_seconds": (
         NAMED,
-        "Age of the oldest backup without a copy in the bank of spec.copyTo. If none is known: how long copies have failed, or 0.",
+        (
+            "Age of the oldest backup without a copy in the bank of spec.copyTo. If there is no known"
+            " one, it is the time for which copying has been failing, or 0."
+        ),
     ),
     "policy_rpo_met": (
         NAMED,
@@ -53,9 +56,12 @@ GAUGES = {
     "policy_rpo_seconds": (NAMED, "spec.rpo of the policy."),
     "policy_oldest_recovery_point_timestamp_seconds": (
         NAMED,
-        "Unix time of the newest good backup of the worst volume. Without one: when the volume or the policy was created.",
+        (
+            "Unix time of the newest good backup of the least recently backed-up volume. For a volume without a backup,"
+            " the creation time of the volume or the policy is used."
+        ),
     ),
-    "policy_ready": (NAMED, "1 if the policy is Ready and its last tick succeeded, else 0."),
+    "policy_ready": (NAMED, "1 if the policy is Ready and its last reconciliation succeeded, else 0."),
     "policy_backups_failing": (
         NAMED,
         "1 if the last backup of a volume, or its hook, failed, is Stalled or is lost, else 0.",
@@ -64,7 +70,7 @@ GAUGES = {
     "policy_volumes_covered": (NAMED, "Number of selected volumes with a good backup."),
     "policy_missed_runs": (NAMED, "Number of missed runs since the policy was created."),
     "policy_last_success_timestamp_seconds": (NAMED, "Unix time at which the last good backup was completed."),
-    "policy_drilled": (NAMED, "1 if the last restore drill of every volume got every byte back, else 0."),
+    "policy_drilled": (NAMED, "1 if the last restore drill of every volume restored identical data, else 0."),
     "policy_checked": (
         NAMED,
         "Deprecated: use cinderbank_bank_intact. 1 if the last checks of spec.verify found all banks intact, else 0.",
@@ -75,7 +81,7 @@ GAUGES = {
     ),
     "namespace_served": (
         ("namespace",),
-        "For each of CINDERBANK_NAMESPACES: 1, or 0 while the namespace or the operator's rights in it are gone.",
+        "1 for each of CINDERBANK_NAMESPACES, or 0 if it is missing or the operator lacks permissions in it.",
     ),
     "queue_depth": ((), "Number of custom resources that are due and wait for a worker thread."),
     "loop_lag_seconds": ((), "Delay of the event loop that runs the watches."),
@@ -103,7 +109,7 @@ class Metrics(Collector):
         self.labels: dict[str, Sequence[str]] = {name: of for name, (of, _) in GAUGES.items()}
         """Labels of every metric, by its name without prefix."""
         self.leader = self._gauge(
-            "leader", "1 if this operator works; 0 if it stands by, and then most other metrics are missing."
+            "leader", "1 if this replica is the leader, or 0 on a standby replica, which omits most other metrics."
         )
         self.left_in_cloud = self._gauge(
             "left_in_cloud_objects",
@@ -127,9 +133,11 @@ class Metrics(Collector):
         self._errors = self._counter(
             "errors", "Errors of custom resources by reason. A repeated error counts each time.", "reason"
         )
-        self.ticks = self._counter("ticks", "Ticks by kind and result (ok, retryable, failed).", "kind", "result")
+        self.ticks = self._counter(
+            "ticks", "Reconciliations by kind and result (ok, retryable, failed).", "kind", "result"
+        )
         self.tick_seconds = self._histogram(
-            "tick_duration_seconds", "Duration of a tick by kind.", "kind", TICK_BUCKETS_SECONDS
+            "tick_duration_seconds", "Duration of a reconciliation by kind.", "kind", TICK_BUCKETS_SECONDS
         )
         self.status_writes = self._counter(
             "status_writes",
@@ -141,7 +149,7 @@ class Metrics(Collector):
         self.cloud_requests = self._counter(
             "cloud_requests",
             "Requests to OpenStack clouds by outcome: answered, refused (429, 503 or Retry-After), held_back (not sent, as"
-            " the cloud asked to wait), shared (not sent, as another one had the answer).",
+            " the cloud asked to wait), shared (not sent, as the response to another request was reused).",
             "outcome",
         )
         # Prometheus sees no increase in the first value of a series, so these start at 0.
@@ -212,11 +220,12 @@ def metrics_reference() -> str:
         [
             "# Metrics",
             "",
-            "The operator serves these at `GET /metrics` in the text format of Prometheus. Counters and",
-            "histograms start at 0 when the operator restarts, except that of missed runs. Gauges are computed at each scrape. The page",
-            "also has the metrics `process_*` and `python_*` of prometheus_client.",
+            "The operator serves these metrics at `GET /metrics` in the Prometheus text format. Counters and",
+            "histograms start at 0 when the operator restarts, except for the counter of missed runs.",
+            "Gauges are computed at each scrape. The endpoint",
+            "also serves the metrics `process_*` and `python_*` of prometheus_client.",
             "",
-            "| metric | type | labels | description |",
+            "| Metric | Type | Labels | Description |",
             "|---|---|---|---|",
             *rows,
             "",

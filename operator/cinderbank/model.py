@@ -244,7 +244,7 @@ BackupULID = Annotated[
     Field(max_length=26),
     Matching(
         "^[0-9A-HJKMNP-TV-Z]{26}$",
-        "must be a backup id: 26 upper-case letters and digits, as in status.backupID of a VolumeBackup",
+        "must be a backup ID: 26 upper-case letters and digits, as in status.backupID of a VolumeBackup",
     ),
 ]
 Tags = Annotated[
@@ -310,13 +310,14 @@ class CloudCredentialsRef(ApiModel):
     """The cloud to use, and the Secret with its credentials."""
 
     secret_name: ObjectName
-    """Name of a Secret in this namespace. Its key clouds.yaml has the credentials, in the format of all OpenStack clients.
-        For a private certificate authority it also has the key cacert (PEM)."""
+    """Name of a Secret in this namespace that has the OpenStack credentials under the key clouds.yaml, in the standard
+    format. For a private certificate authority, add its certificate (PEM) under the key cacert."""
     cloud_name: CloudName
     """Name of the entry under `clouds:` in clouds.yaml, for example openstack."""
     nodes_cloud_name: CloudName | None = None
-    """Name of a second entry in the same clouds.yaml, for the project of the cluster's nodes. Set it if the volumes are in
-    another project and should be used as devices. The temporary or new volume is then moved there while it is attached."""
+    """Name of a second entry in the same clouds.yaml, for the project of the cluster's nodes. Set it to use the Device
+    transport for volumes in another project. The temporary or new volume is then transferred to the nodes' project
+    while it is attached."""
 
 
 class ObjectRef(ApiModel):
@@ -363,10 +364,10 @@ def condition_path(type_: str, part: str = "status") -> str:
 
 
 AGE = Column("Age", ".metadata.creationTimestamp", "Age of this object", type="date")
-REASON = Column("Reason", condition_path("Ready", "reason"), "Why the object is ready or not, in a word")
-MESSAGE = Column("Message", condition_path("Ready", "message"), "Why the object is ready or not", wide=True)
+REASON = Column("Reason", condition_path("Ready", "reason"), "Reason of the Ready condition")
+MESSAGE = Column("Message", condition_path("Ready", "message"), "Message of the Ready condition", wide=True)
 # Not of type date: kubectl shows that as an age, and one in the future as <invalid>.
-LOCKED_UNTIL = Column("Locked-Until", ".status.lockedUntil", "When the object lock of the backup ends", wide=True)
+LOCKED_UNTIL = Column("Locked-Until", ".status.lockedUntil", "When the Object Lock of the backup expires", wide=True)
 
 
 @dataclass(frozen=True, slots=True)
@@ -394,16 +395,16 @@ class Resource:
 
 
 class Condition(ApiModel):
-    """One statement about the object. `kubectl wait` and GitOps tools read it."""
+    """A standard Kubernetes condition, which `kubectl wait` and GitOps tools can read."""
 
     type: Annotated[str, Field(max_length=316)]
-    """What the condition is about: Ready, Reconciling, Stalled and others."""
+    """Type of the condition, such as Ready, Reconciling or Stalled."""
     status: Literal["True", "False", "Unknown"]
-    """True, False or Unknown."""
+    """Status of the condition: True, False or Unknown."""
     reason: Annotated[str, Field(min_length=1), Cut(1024)]
-    """One stable CamelCase word that says why. A script may compare it."""
+    """Machine-readable reason in CamelCase. It is stable, so scripts can rely on it."""
     message: Text
-    """An explanation for people, with what to do. The wording may change in any release."""
+    """Human-readable explanation, including what to do. The wording may change in any release."""
     last_transition_time: Time
     """When the status of this condition last changed."""
     observed_generation: Count | None = None

@@ -46,35 +46,35 @@ class CatalogSelector(ApiModel):
     """Selects backups that match all fields that are set here."""
 
     sites: Annotated[tuple[SiteName, ...], Field(max_length=64)] = ()
-    """Only backups of these sites. Empty: of all sites."""
+    """Selects only backups that these sites wrote. If empty, all sites match."""
     volume_ids: Annotated[tuple[VolumeUUID, ...], Field(max_length=256)] = ()
-    """Only backups of these volumes, by their ids in Cinder. Empty: of all volumes."""
+    """Selects only backups of the volumes with these Cinder IDs. If empty, all volumes match."""
     tags: Annotated[Tags, Field(max_length=16)] = Field(default_factory=dict)
-    """Only backups that have all of these tags (VolumeBackup.spec.tags). Tags are stored in the manifest, so the
-    operator reads each backup once, and again after a restart."""
+    """Selects only backups that have all of these tags (VolumeBackup.spec.tags). Tags are stored in the manifest, so
+    the operator reads each backup once, and again after a restart."""
     max_age: Duration | None = None
-    """Only backups that started within this time, for example 168h. Older ones are not even listed, which makes the
-    sync of a large bank cheap."""
+    """Selects only backups that started at most this long ago, for example 168h. Older backups are not listed, which
+    reduces the cost of syncing a large bank."""
 
 
 DEFAULT_ENTRIES = 1000
 
 
 class Catalog(ApiModel):
-    """RecoveryPoints: objects that mirror the newest backups of the bank, of all sites."""
+    """Settings of the catalog, which mirrors the newest backups of all sites as RecoveryPoint objects."""
 
     interval: Duration = "10m"
-    """Time between two syncs with the bank, for example 10m. Completed VolumeBackups are compared with the bank as
-    often, whatever the other fields here say."""
+    """Interval between catalog syncs, for example 10m. The operator compares Completed VolumeBackups with the bank at
+    the same interval, regardless of the other catalog settings."""
     max_entries: Annotated[int, Field(ge=0, le=MAX_ENTRIES)] = DEFAULT_ENTRIES
-    """Maximum number of RecoveryPoints, apart from those of everyVolume. The newest backups that match the selector get
-    one. With 0 there are none at all."""
+    """Maximum number of RecoveryPoints, not counting those that everyVolume adds. The newest backups that match the
+    selector get one. The value 0 disables all RecoveryPoints."""
     every_volume: bool | None = None
-    """The newest readable backup of each volume, for up to 10000 volumes, gets a RecoveryPoint even beyond maxEntries.
-    `cinderbank restore --all` needs that. Defaults to true, unless maxEntries was changed. It has no effect with
-    selector.tags."""
+    """If true, the newest readable backup of each volume gets a RecoveryPoint even beyond maxEntries, for up to 10000
+    volumes. `cinderbank restore --all-volumes` requires this. Defaults to true, unless maxEntries was changed. It has
+    no effect if selector.tags is set."""
     selector: CatalogSelector | None = None
-    """Selects the backups that get a RecoveryPoint. Unset: all backups."""
+    """Selects the backups that get a RecoveryPoint. If unset, all backups match."""
     suspend: bool = False
     """Stops the sync; existing RecoveryPoints stay as they are. To remove them, set maxEntries to 0."""
 
@@ -135,16 +135,17 @@ _NEW_BANK = "create a new BackupBank instead: backups are not moved"
 
 
 class ServerSideEncryption(ApiModel):
-    """Encryption by the store, for a bucket whose policy demands it. It does not replace spec.encryption."""
+    """Server-side encryption, for a bucket whose policy requires it. It does not replace spec.encryption."""
 
     rules = (
         rule("!has(self.keyID) || self.algorithm != 'AES256'", "keyID needs the algorithm aws:kms or aws:kms:dsse"),
     )
 
     algorithm: Annotated[Literal["AES256", "aws:kms", "aws:kms:dsse"], Field(json_schema_extra={"type": "string"})]
-    """AES256 for keys of the store, aws:kms or aws:kms:dsse for a key in its key management."""
+    """AES256 uses keys that the object store manages (SSE-S3). aws:kms and aws:kms:dsse use a key in its key management
+    service (SSE-KMS)."""
     key_id: Annotated[str, Field(min_length=1, max_length=2048)] | None = None
-    """Id, alias or ARN of that key. Unset: the default key of the store."""
+    """ID, alias or ARN of the KMS key. If unset, the object store uses its default key."""
 
 
 class WebIdentityRole(ApiModel):
@@ -162,11 +163,12 @@ class WebIdentityRole(ApiModel):
         ]
         | None
     ) = None
-    """URL of the Security Token Service, one of those that the administrator allows. Unset: the first of them."""
+    """URL of the Security Token Service (STS). It must be one of the endpoints that the administrator allows, and
+    defaults to the first of them."""
 
 
 class S3(ApiModel):
-    """A bucket of an S3 store."""
+    """A bucket in an S3-compatible object store."""
 
     rules = (
         immutable("bucket", _NEW_BANK, required=True),
@@ -183,7 +185,7 @@ class S3(ApiModel):
         Field(max_length=512),
         Matching(ENDPOINT_PATTERN, "must be the store's URL without the bucket, such as https://s3.example.org:9000"),
     ]
-    """URL of the S3 store without the bucket, for example https://s3.example.org:9000."""
+    """URL of the S3 endpoint without the bucket, for example https://s3.example.org:9000."""
     bucket: Annotated[
         str,
         Field(max_length=255),
@@ -194,29 +196,32 @@ class S3(ApiModel):
     ]
     """Name of the bucket, which must exist. Cannot be changed."""
     prefix: FolderName | None = None
-    """Folder in the bucket for this bank, for example backups/team-a. Cannot be changed."""
+    """Key prefix of this bank in the bucket, for example backups/team-a. Cannot be changed."""
     region: Annotated[str, Field(min_length=1, max_length=64)] | None = None
-    """Region of the bucket, for example eu-west-1. Detected if not set."""
+    """Region of the bucket, for example eu-west-1. If unset, the region is detected."""
     credentials_secret_ref: ObjectRef | None = Field(
         default=None,
         description=f"Secret with the keys {ACCESS_KEY_ID} and {SECRET_ACCESS_KEY}, and for temporary credentials"
         f" {SESSION_TOKEN}. When it changes, running jobs get the new credentials.",
     )
     web_identity: WebIdentityRole | None = None
-    """Instead of credentialsSecretRef: temporary credentials of a role, which the operator gets and renews itself."""
+    """A role for which the operator obtains and renews temporary credentials. Set either this field or
+    credentialsSecretRef."""
     ca_secret_ref: CASecretRef | None = None
-    """CA certificates that the store's certificate is checked with, if it is not from a public CA."""
+    """Secret with the CA certificates that verify the TLS certificate of the object store. It is needed only for a
+    private CA."""
     insecure_skip_verify: bool = False
-    """Do not verify the store's TLS certificate. For tests only: anyone on the network path can then read and change
-    the data."""
+    """Disables verification of the object store's TLS certificate. Use it only for tests, because anyone on the network
+    path can then read and change the data."""
     addressing: Addressing = Addressing.AUTO
-    """Position of the bucket in URLs: Path (https://store/bucket/key), Virtual (https://bucket.store/key), or Auto,
-    which is right for most stores."""
+    """S3 addressing style: Path (https://store/bucket/key), Virtual (https://bucket.store/key), or Auto, which works
+    with most object stores."""
     server_side_encryption: ServerSideEncryption | None = None
-    """Asks the store to encrypt each object that is written. Unset: as the bucket is configured."""
+    """Requests server-side encryption for each object that is written. It does not replace spec.encryption. If unset,
+    the configuration of the bucket applies."""
     storage_class: Annotated[str, Field(min_length=1, max_length=64)] | None = None
-    """Storage class of new chunks, for example STANDARD_IA. It must be one that is read at once, not an archive. Other
-    objects are small and keep the default class."""
+    """S3 storage class of new chunks, for example STANDARD_IA. The class must allow immediate reads, so archive classes
+    are not supported. Other objects are small and use the default class."""
 
     @model_validator(mode="after")
     def _has_one_access(self) -> Self:
@@ -231,34 +236,35 @@ class PlainBackups(StrEnum):
 
 
 class Encryption(ApiModel):
-    """Encryption of new backups. The operator encrypts them before it sends them to the store."""
+    """Client-side encryption of new backups. Data is encrypted before it is sent to the object store."""
 
     key_secret_ref: ObjectRef
-    """Secret with the keys that open the bank. Each entry is one key: 32 random bytes, or their base64 (`cinderbank
-    bank key generate` creates one). Any of the keys opens all backups. Store a copy of one outside of the cluster:
-    without a key the backups are lost."""
+    """Secret with the encryption keys of the bank. Each entry is one key of 32 random bytes, raw or in base64
+    (`cinderbank bank key generate` creates one). Any of the keys decrypts all backups. Keep a copy of a key outside the
+    cluster, because the backups cannot be restored without one."""
     plain_backups: PlainBackups = PlainBackups.REFUSED
     """Whether unencrypted backups may be restored. Set Readable for a bank that was first used without a key. Anyone
     who can write to the bucket could then replace an encrypted backup by an unencrypted one."""
 
 
 class ObjectLock(ApiModel):
-    """Object lock for every object that a backup needs. The bucket must have object lock enabled."""
+    """S3 Object Lock for every object that a backup needs. The bucket must have Object Lock enabled."""
 
     mode: LockMode
-    """Compliance: nobody can end a lock, not even the owner of the store. Governance: whoever has the right
-    s3:BypassGovernanceRetention can, and on MinIO whoever may set a lock."""
+    """Object Lock retention mode. With Compliance, nobody can remove a lock, not even the owner of the object store.
+    With Governance, users with the permission s3:BypassGovernanceRetention can remove it. On MinIO, anyone who may set
+    a lock can also remove a Governance lock."""
     days: Annotated[int, Field(ge=1, le=MOST_DAYS)]
-    """Each backup can be restored for at least this many days after it was made. Its objects are locked, and paid for, up
-    to 11 days longer."""
+    """Minimum number of days for which each backup is immutable after it was created. Its objects stay locked, and
+    incur storage costs, for up to 11 more days."""
 
 
 class Validation(ApiModel):
-    """Regular validation: tests whether the bank can be used."""
+    """Settings of the periodic validation, which tests whether the bank can be used."""
 
     interval: Duration = "5m"
-    """Time between two validations, for example 5m. A ReadWrite bank is validated at least every 6 hours, which shows
-    other clusters that its backups have an owner."""
+    """Interval between validations, for example 5m. A ReadWrite bank is validated at least every 6 hours, which tells
+    other clusters that the owner of its backups is still active."""
 
 
 class ScheduledCheck(ApiModel):
@@ -267,44 +273,47 @@ class ScheduledCheck(ApiModel):
     rules = (SAMPLE_RULE,)
 
     interval: Duration = "168h"
-    """Time between two BankChecks, for example 168h."""
+    """Interval between BankChecks, for example 168h."""
     level: CheckLevel = CheckLevel.EXISTENCE
     """Level of the BankChecks: Manifest, Existence, Sample or Full. Sample and Full read stored data, which some stores
     charge for."""
     sample_percent: Annotated[int, Field(ge=1, le=100)] | None = None
-    """For level Sample: the share of chunks that each BankCheck reads, in percent. Each BankCheck continues where the
-    last one ended, so 100/samplePercent BankChecks read everything."""
+    """Percentage of chunks that each BankCheck reads at level Sample. Each BankCheck continues where the previous one
+    ended, so all data is read after 100/samplePercent BankChecks."""
 
 
 class Maintenance(ApiModel):
-    """Regular maintenance: collections, which delete chunks of deleted backups and of aborted sessions, and checks."""
+    """Periodic checks and garbage collection, which deletes the chunks of deleted and aborted backups."""
 
     interval: Duration = "24h"
-    """Time between two collections, for example 24h."""
+    """Interval between garbage collections, for example 24h. Garbage collection deletes the chunks of deleted and
+    aborted backups."""
     max_delete_percent: Annotated[int, Field(ge=1, le=100)] = 50
-    """A collection that would delete a larger share of all chunks, in percent, deletes nothing and reports an error."""
+    """Safety limit for garbage collection. If it would delete more than this percentage of all chunks, it deletes
+    nothing and reports an error."""
     check: ScheduledCheck = ScheduledCheck()
-    """BankChecks of the whole bank. The first one is created one interval after the BackupBank. The newest 3 are kept.
-    """
+    """Schedules BankChecks of the whole bank. The first one is created one interval after the BackupBank was created.
+    The newest 3 are kept."""
     suspend: bool = False
-    """Stops collections and checks. If several ReadWrite BackupBanks use the same bank, one of them with maintenance is
-    enough; more do no harm."""
+    """Suspends garbage collection and scheduled checks. If several ReadWrite BackupBanks use the same bank, only one of
+    them needs to run maintenance, but it is safe for all of them to run it."""
 
 
 class Limits(ApiModel):
     """Limits for the transfers of this bank."""
 
     concurrent_transfers: Annotated[int, Field(ge=1, le=1000)] | None = None
-    """Maximum number of transfers of this bank that run at once. The limit of the operator
-    (CINDERBANK_MAX_CONCURRENT_TRANSFERS) holds as well. Unset: only that limit holds."""
+    """Maximum number of concurrent transfers of this bank. The limit of the operator
+    (CINDERBANK_MAX_CONCURRENT_TRANSFERS) applies whether or not this field is set."""
     bandwidth_mib_per_second: Annotated[int, Field(ge=1, le=1 << 20)] | None = None
-    """Maximum bandwidth between this operator and the bank in MiB per second, in each direction, for all transfers
-    together. Each transfer gets an equal share: this value divided by concurrentTransfers, or by the limit of the
-    operator, even while fewer transfers run. A value with which a transfer could never end is rejected (LimitsTooLow).
-    Unset: no limit."""
+    """Maximum total bandwidth between this operator and the bank, in MiB per second in each direction. Each transfer
+    gets this value divided by concurrentTransfers (or by the limit of the operator), even while fewer transfers are
+    running. A value that is too low for a transfer to finish is rejected with the reason LimitsTooLow. If unset,
+    bandwidth is not limited."""
     concurrent_requests: Annotated[int, Field(ge=1, le=1000)] | None = None
-    """Maximum number of requests that each transfer, check or collection has in flight to this bank. Unset: about 6 for
-    a store nearby, and for a distant one as many as fit into the memory of a Job, about 40. SlowDown lowers both."""
+    """Maximum number of concurrent S3 requests of each transfer, check or garbage collection. If unset, it is about 6
+    for a low-latency object store, and up to about 40 (as many as fit into the memory of a Job) for a high-latency one.
+    In either case, SlowDown responses reduce the number."""
 
 
 class PlainCopy(StrEnum):
@@ -321,7 +330,7 @@ class CopyTo(ObjectRef):
 
 
 class BackupBankSpec(ApiModel):
-    """The bucket, and the site that writes to it with this object."""
+    """Location and settings of the bank, and the name under which this site writes to it."""
 
     rules = (
         immutable("site", "create a new BackupBank instead", required=True),
@@ -338,7 +347,7 @@ class BackupBankSpec(ApiModel):
         ),
         rule(
             "!has(self.at) || !has(self.copyTo)",
-            "a BackupBank with at only restores; `cinderbank bank copy --at` copies",
+            "a BackupBank with at only restores; to copy, use `cinderbank bank copy --bucket-time`",
         ),
     )
 
@@ -348,36 +357,37 @@ class BackupBankSpec(ApiModel):
     """Name of this site, for example paris-1. It is stored in every backup. Each site that writes to the bank needs its
     own name. Cannot be changed."""
     access_mode: AccessMode = AccessMode.READ_WRITE
-    """ReadWrite, or ReadOnly to only restore from the bank of another site; the S3 credentials then need no write
-    permission. Can be changed."""
+    """ReadWrite allows backups and restores. ReadOnly allows only restores, for example from the bank of another site,
+    and the S3 credentials then need no write permission. Can be changed."""
     encryption: Encryption | None = None
-    """Encrypts new backups with AES-256-GCM. Can be added later, but not removed. Unset: backups are stored
-    unencrypted."""
+    """Encrypts new backups on the client side with AES-256-GCM. Can be added later, but not removed. If unset, backups
+    are stored unencrypted."""
     chunk_size_mib: Annotated[Literal[1, 2, 4, 8, 16], Field(json_schema_extra={"type": "integer"})] = 4
-    """Size in MiB of the chunks that a volume is split into (1, 2, 4, 8 or 16). With small chunks more unchanged data
-    is found; large ones need fewer requests. Applies to new backups."""
+    """Size in MiB of the chunks that a volume is split into (1, 2, 4, 8 or 16). Small chunks deduplicate better, and
+    large chunks need fewer requests. A change applies to new backups."""
     patches: bool | None = None
-    """Stores only the changed blocks of a chunk. Unset: on in a bank that was created with patches, as all new ones are.
-    Upgrade every site of an older bank before you set it: versions before 0.3.0 cannot read such backups. Applies to new
-    backups."""
+    """If true, new backups store only the changed blocks of a chunk. If unset, patches are enabled if the bank was
+    created with them, as all new banks are. Before you enable them in an older bank, upgrade every site that uses it,
+    because versions before 0.3.0 cannot read such backups."""
     limits: Limits = Limits()
     """Limits for the transfers of this bank. A change applies to new transfers."""
     validation: Validation = Validation()
-    """Regular validation: tests whether the bank can be used."""
+    """Settings of the periodic validation, which tests whether the bank can be used."""
     catalog: Catalog = Catalog()
-    """RecoveryPoints: which backups of the bank are mirrored as objects."""
+    """Controls which backups in the bank are mirrored as RecoveryPoint objects."""
     maintenance: Maintenance = Maintenance()
-    """Frees space in the bank and checks it. Never runs if accessMode is ReadOnly."""
+    """Settings of garbage collection and scheduled checks. Neither runs if accessMode is ReadOnly."""
     copy_to: CopyTo | None = None
     """Another BackupBank, which gets a copy of every backup of spec.site. It must have the same site and accessMode
     ReadWrite. A copy is deleted 7 days after its backup was deleted. Can be changed; existing copies stay."""
     lock: ObjectLock | None = None
-    """Locks each new backup and copy in this bank, so that not even these S3 keys can destroy it. Can be changed; existing
-    locks stay. Unset: nothing is locked."""
+    """Makes each new backup and copy in this bank immutable with S3 Object Lock, so that even the bank's own S3
+    credentials cannot destroy it. The bucket must have Object Lock enabled. A change does not affect existing locks. If
+    unset, nothing is locked."""
     at: Time | None = None
-    """Opens a bucket with versions as it was at this time, for example 2026-03-01T04:00:00Z, to restore after its objects
-    were deleted or overwritten. `cinderbank bank history` finds the time. The bank is then ReadOnly, whatever accessMode
-    says."""
+    """Opens a point-in-time view of a versioned bucket, for example 2026-03-01T04:00:00Z. Use it to restore after
+    objects were deleted or overwritten; `cinderbank bank history` helps to find the time. The bank is then read-only,
+    regardless of accessMode."""
 
 
 def is_read_only(spec: BackupBankSpec) -> bool:
@@ -391,15 +401,15 @@ BACKUP_BANK = Resource(
     kind="BackupBank",
     plural="backupbanks",
     short_name="bank",
-    description="BackupBank is a place where backups are stored: a bucket of an S3 store, or a folder in"
-    " it. Deleting the object deletes nothing in the bucket.",
+    description="BackupBank is a backup repository in an S3 bucket, or under a prefix of one. Deleting the object"
+    " does not delete any data in the bucket.",
     spec=BackupBankSpec,
     status=BackupBankStatus,
     status_default={"conditions": WAITING},
     columns=(
         Column("Ready", condition_path("Ready"), "True if the bank can be used"),
         REASON,
-        Column("Site", ".spec.site", "Site that writes with this object"),
+        Column("Site", ".spec.site", "Name of this site"),
         Column("Bucket", ".spec.s3.bucket", "Bucket"),
         Column("Access", ".spec.accessMode", "ReadWrite or ReadOnly"),
         Column("Backups", ".status.counts.backups", "Backups in the bank", type="integer"),
@@ -407,14 +417,14 @@ BACKUP_BANK = Resource(
         Column("Newest", _NEWEST.format("counts"), "Snapshot time of the newest backup", type="date"),
         Column("Validated", ".status.lastValidationTime", "Last validation", type="date"),
         AGE,
-        Column("Endpoint", ".spec.s3.endpoint", "The S3 store", wide=True),
-        Column("Prefix", ".spec.s3.prefix", "Folder in the bucket", wide=True),
+        Column("Endpoint", ".spec.s3.endpoint", "URL of the S3 endpoint", wide=True),
+        Column("Prefix", ".spec.s3.prefix", "Key prefix in the bucket", wide=True),
         Column("Own", ".status.siteCounts.backups", "Backups of spec.site", type="integer", wide=True),
         Column("Own-Newest", _NEWEST.format("siteCounts"), "Newest backup of spec.site", type="date", wide=True),
         Column("Copied", condition_path("Copied"), "True if every backup has a copy", wide=True),
         Column("Lock-Days", ".spec.lock.days", "Days for which each backup is locked", type="integer", wide=True),
-        Column("At", ".spec.at", "It shows the bank as it was then, read-only", wide=True),
-        Column("Bank-ID", ".status.bankID", "Id of the bank", wide=True),
+        Column("At", ".spec.at", "Time of the read-only point-in-time view", wide=True),
+        Column("Bank-ID", ".status.bankID", "ID of the bank", wide=True),
         MESSAGE,
     ),
 )

@@ -45,7 +45,7 @@ class CheckLevel(StrEnum):
 
 SAMPLE_RULE = rule(
     "has(self.samplePercent) == (has(self.level) && self.level == 'Sample')",
-    "samplePercent goes with level Sample, and only with it",
+    "samplePercent is required with level Sample, and not allowed otherwise",
 )
 
 
@@ -55,23 +55,24 @@ class BankCheckSpec(ApiModel):
     rules = (
         immutable("bankRef", _ANOTHER, required=True),
         *(immutable(each, _ANOTHER) for each in ("backupID", "level", "samplePercent", "seed")),
-        rule("!has(self.seed) || has(self.samplePercent)", "seed goes with samplePercent"),
+        rule("!has(self.seed) || has(self.samplePercent)", "seed requires samplePercent"),
         SAMPLE_RULE,
     )
 
     bank_ref: ObjectRef
     """The BackupBank to check. Damage is also recorded in the bank, unless its accessMode is ReadOnly."""
     backup_id: BackupULID | None = None
-    """Id of a single backup to check. Unset: all backups in the bank, of all sites."""
+    """ID of a single backup to check. If unset, all backups of all sites are checked."""
     level: CheckLevel = CheckLevel.EXISTENCE
-    """Manifest checks seal, manifest and index. Existence also checks that every chunk exists. Sample also reads and
-    verifies samplePercent of the chunks. Full also reads and verifies all chunks, each once."""
+    """Depth of the check. Manifest checks the commit record, manifest and index of each backup. Existence also checks
+    that every chunk exists. Sample also reads and verifies samplePercent of the chunks. Full reads and verifies every
+    chunk once."""
     sample_percent: Annotated[int, Field(ge=1, le=100)] | None = None
-    """For level Sample: the share of chunks to read, in percent."""
+    """Percentage of chunks to read at level Sample."""
 
     seed: Annotated[int, Field(ge=0, le=(1 << 32) - 1)] | None = None
-    """For level Sample: selects the chunks to read. Consecutive seeds read consecutive parts, so 100/samplePercent of
-    them read everything. Unset: a random part."""
+    """Selects the chunks to read at level Sample. Consecutive seeds select consecutive parts, so 100/samplePercent
+    seeds cover all data. If unset, a random part is read."""
 
     def to_request(self, seed: int) -> CheckRequest:
         return CheckRequest(
@@ -86,7 +87,7 @@ class CheckedProgress(ApiModel):
     """Progress and results of a check."""
 
     summary: Annotated[str, Field(max_length=128)]
-    """Progress and results in a readable form."""
+    """Progress and results in human-readable form."""
     percent: Annotated[int, Field(ge=0, le=100)]
     """Progress in percent."""
     backups: Count
@@ -96,7 +97,7 @@ class CheckedProgress(ApiModel):
     damaged: Count
     """Number of damaged backups."""
     unchecked: Count
-    """Number of backups that could not be checked, because a key is missing, the store has archived them, or a
+    """Number of backups that could not be checked, because a key is missing, the object store has archived them, or a
     newer version of cinderbank wrote them."""
     chunks: Count
     """Number of chunks whose existence was checked; each counts once."""
@@ -110,23 +111,23 @@ class Damaged(ApiModel):
     """A backup that is damaged or could not be checked."""
 
     backup_id: BackupULID
-    """Id of the backup."""
+    """ID of the backup."""
     site: Annotated[str, Field(max_length=63)]
     """Site that wrote the backup."""
     volume_id: Annotated[str, Field(max_length=36)]
-    """Id of the volume in Cinder."""
+    """ID of the volume in Cinder."""
     outcome: Literal["damaged", "unchecked"]
-    """damaged, or unchecked if the backup could not be checked."""
+    """The value is damaged, or unchecked if the backup could not be checked."""
     problem: Annotated[str, Cut(512)]
     """Description of the problem."""
     lost_bytes: Count = 0
     """Number of lost bytes of the volume."""
     lost: Annotated[tuple[Annotated[str, Field(max_length=48)], ...], Field(max_length=10)] = ()
-    """Some of the lost ranges, each as first-last byte of the volume."""
+    """A partial list of the lost ranges of the volume, as byte offsets in the form FIRST-LAST."""
 
 
 class BankCheckStatus(ApiModel):
-    """What the operator found; written by the operator only."""
+    """The state and results of the check. Only the operator writes it."""
 
     rules = (
         rule(
@@ -139,18 +140,19 @@ class BankCheckStatus(ApiModel):
     observed_generation: Count | None = None
     """The metadata.generation that this status describes."""
     phase: Literal["Pending", "Running", "Completed", "Failed"] | None = None
-    """Pending, Running, then Completed (the check ran, whatever it found) or Failed (the check could not run)."""
+    """The phase is Pending, Running, and then Completed or Failed. Completed means that the check ran, even if it found
+    damage. Failed means that it could not run."""
     conditions: Conditions | None = None
-    """Ready is True once the phase is Completed; Intact then says whether all backups are intact. Reconciling is True
-    while the check runs or is retried, Stalled if a human is needed."""
+    """Ready is True once the phase is Completed, and Intact then says whether all backups are intact. Reconciling is
+    True while the check is running or being retried. Stalled is True if manual action is needed."""
     progress: CheckedProgress | None = None
     """Progress and results so far."""
     damaged: Annotated[tuple[Damaged, ...], Field(max_length=MAX_DAMAGED)] | None = None
     """The first backups that are damaged or could not be checked; `cinderbank bank check` lists all."""
     seed: Count | None = None
-    """For level Sample: the seed that was used. The same seed reads the same chunks again."""
+    """The seed that was used at level Sample. The same seed selects the same chunks again."""
     attempts: Count | None = None
-    """Number of started attempts. After an outage or a restart of the operator there is a new one."""
+    """Number of attempts. A new attempt starts after an outage or a restart of the operator."""
     started_time: Time | None = None
     """When the first attempt started."""
     completed_time: Time | None = None

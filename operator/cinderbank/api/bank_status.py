@@ -28,9 +28,9 @@ class CatalogStatus(ApiModel):
     left_out: Count = 0
     """Number of these backups without a RecoveryPoint because of maxEntries."""
     volumes: Count | None = None
-    """Number of volumes that these backups are of, counted up to 20000."""
+    """Number of volumes that these backups belong to, counted up to 20000."""
     volumes_left_out: Count | None = None
-    """Number of these volumes without a RecoveryPoint. 0 means that the catalogue shows every volume."""
+    """Number of these volumes without a RecoveryPoint. 0 means that the catalog shows every volume."""
     pending: Count = 0
     """Number of RecoveryPoints that are still to be created or deleted; the sync continues."""
     unreadable: Count = 0
@@ -39,11 +39,11 @@ class CatalogStatus(ApiModel):
     names_taken: Count = 0
     """Number of backups without a RecoveryPoint because another object already has its name."""
     foreign_keys: Count | None = None
-    """Deprecated, without a successor: keys among the seals that are not seals are ignored, and not counted."""
+    """Deprecated, without a replacement. Unrelated objects among the commit records are ignored and not counted."""
     reason: Annotated[str, Field(max_length=64)] | None = None
     """Why the last sync failed; unset if it succeeded."""
     message: Annotated[str, Field(max_length=1024)] | None = None
-    """The same in words, with the way out."""
+    """Human-readable explanation of the failure, and how to resolve it."""
     observed_request: Annotated[str, Field(max_length=64)] | None = None
     """The annotation cinderbank.io/sync-request when the last sync began; empty if there was none. A new value of the
     annotation starts a sync at once."""
@@ -56,14 +56,14 @@ class Counts(ApiModel):
     """Contents of the bank at the last validation."""
 
     backups: Count
-    """Number of backups; 100000 stands for that many or more."""
+    """Number of backups, counted up to 100000."""
     stored_bytes: Count | None = None
     """Bytes that these backups have added to the bank. Chunks of a deleted backup that later backups still use are not
     counted. In a bank with many backups it takes several validations until this is known."""
     stored: Annotated[str, Field(max_length=32)] | None = None
-    """storedBytes in a readable form, for example 1.2 TiB."""
+    """storedBytes in human-readable form, for example 1.2 TiB."""
     newest_backup_id: Annotated[str, Field(max_length=26)] | None = None
-    """Id of the newest backup."""
+    """ID of the newest backup."""
     newest_snapshot_time: Time | None = None
     """Snapshot time of the newest backup."""
 
@@ -79,52 +79,52 @@ class Capabilities(ApiModel):
     delete_visible: bool = True
     """True if an object is gone as soon as it is deleted. Required."""
     conditional_put: bool
-    """True if the store can refuse to overwrite an object (If-None-Match), also when several clients write at once. The
-    bank is safe without it."""
+    """True if the object store can refuse to overwrite an object (If-None-Match), also when several clients write at
+    once. The bank is safe without it."""
     range_reads: bool | None = None
-    """Deprecated, without a successor: the bank does not need reads of a part of an object, so they are not tested."""
+    """Deprecated, without a replacement. The bank does not require range reads, so they are not tested."""
 
 
 class EncryptionStatus(ApiModel):
-    """Encryption of the bank. Ids of keys are not secret."""
+    """Encryption of the bank. IDs of keys are not secret."""
 
     encrypted: bool
     """True if new backups are encrypted."""
     key_ids: Annotated[list[Annotated[str, Field(max_length=16)]], Field(max_length=64)]
-    """Ids of the keys that open the bank; `cinderbank bank key ls` lists them, too."""
+    """IDs of the encryption keys of the bank, as shown by `cinderbank bank key list`."""
     newest_data_key_id: Annotated[str, Field(max_length=32, pattern="^[0-9a-f]{32}$")] | None = None
-    """Id of the data key that encrypts new backups, as found by the last validation. Older data keys are never used for
+    """ID of the data key that encrypts new backups, as found by the last validation. Older data keys are never used for
     new backups again, even if objects in the bucket are changed or deleted."""
     removed_key_ids: Annotated[list[Annotated[str, Field(max_length=16)]], Field(max_length=64)] = Field(
         default_factory=list
     )
-    """Ids of keys that were in the Secret when they were removed from the bank. They are never used again, whatever the
+    """IDs of keys that were in the Secret when they were removed from the bank. They are never used again, whatever the
     bucket contains."""
 
 
 class MaintenanceStatus(ApiModel):
-    """Result of the last collection, which frees space in the bank."""
+    """Result of the last garbage collection."""
 
     last_run_time: Time | None = None
-    """When the last collection ended."""
+    """When the last garbage collection finished."""
     freed_objects: Count = 0
-    """Number of objects that it deleted."""
+    """Number of objects that the last garbage collection deleted."""
     freed_bytes: Count = 0
-    """Size of these objects in bytes. The store may free the space later."""
+    """Size of these objects in bytes. The object store may free the space later."""
     refused_deletes: Count = 0
-    """Number of objects that the store refused to delete (because of an object lock or a policy); the next collection
-    tries again."""
+    """Number of objects that the object store refused to delete because of Object Lock or an access policy. The next
+    garbage collection tries again."""
     complete: bool = True
-    """False if there is more to free; the next collection continues."""
+    """False if unused data remains. The next garbage collection continues with it."""
     kept_volumes: Count = 0
-    """Number of volumes for which nothing was freed, because something that may need their chunks is lost or cannot be
-    read. The next collection tries again."""
+    """Number of volumes that were skipped because metadata that may refer to their chunks is missing or unreadable. The
+    next garbage collection tries again."""
     kept_message: Annotated[str, Field(max_length=1024)] | None = None
-    """The reason for the first of these volumes, with the command that helps."""
+    """Why the first of these volumes was skipped, and the command that resolves the problem."""
     refused_reason: Annotated[str, Field(max_length=64)] | None = None
-    """Why the collection failed and deleted nothing; unset if it ran."""
+    """Why garbage collection failed and deleted nothing. Unset if it succeeded."""
     refused_message: Annotated[str, Field(max_length=1024)] | None = None
-    """The same in words, with the way out."""
+    """Human-readable explanation of the failure, and how to resolve it."""
 
 
 class CopiesStatus(ApiModel):
@@ -135,7 +135,7 @@ class CopiesStatus(ApiModel):
     missing: Count | None = None
     """Number of backups of spec.site without a copy; unset until both banks have been compared."""
     oldest_missing_id: BackupULID | None = None
-    """Id of the oldest backup without a copy; unset if every backup has one."""
+    """ID of the oldest backup without a copy; unset if every backup has one."""
     oldest_missing_time: Time | None = None
     """When that backup was started."""
     last_success_time: Time | None = None
@@ -143,11 +143,11 @@ class CopiesStatus(ApiModel):
     reason: Annotated[str, Field(max_length=64)] | None = None
     """Why the last copy failed or why no copy can be made; unset after a success."""
     message: Annotated[str, Field(max_length=1024)] | None = None
-    """The same in words, with the way out."""
+    """Human-readable explanation of the failure, and how to resolve it."""
 
 
 class BackupBankStatus(ApiModel):
-    """What the operator found in the bank; written by the operator only."""
+    """The observed state of the bank. Only the operator writes it."""
 
     observed_generation: Count | None = None
     """The metadata.generation that this status describes."""
@@ -156,30 +156,32 @@ class BackupBankStatus(ApiModel):
     every backup. SiteShared is present only while another operator writes to the bank as spec.site. RolledBack is
     present for a week after the newest data key was found missing from the bucket."""
     bank_id: Annotated[str, Field(max_length=64)] | None = None
-    """Id of the bank, which is stored in the bucket. If the bucket suddenly has another id, the operator stops using
-    it, so that two banks are never mixed."""
+    """ID of the bank, which is stored in the bucket. If the ID in the bucket changes, the operator stops using the
+    bank, so that two banks are never mixed."""
     writer_id: Annotated[str, Field(max_length=64)] | None = None
-    """Id by which other clusters know this one in the bank: the uid of the namespace kube-system, or that of this
-    BackupBank if the operator may not read it."""
+    """ID that identifies this cluster in the bank. It is the UID of the namespace kube-system, or the UID of this
+    BackupBank if the operator may not read that namespace."""
     concurrent_writers: Annotated[tuple[Annotated[str, Field(max_length=64)], ...], Field(max_length=16)] | None = None
-    """Other clusters that have written as spec.site while this BackupBank did. Each is listed until 30 days after its
-    last write. Until then it may own backups, so only those that this namespace has made are deleted."""
+    """Other clusters that have written under the same site name while this BackupBank was writing. Each is listed for
+    30 days after its last write. During that time it may own backups, so only backups that this namespace created are
+    deleted."""
     format_version: Count | None = None
     """Version of the bank's format, for example 1."""
     patches: bool | None = None
     """True if new backups store only the changed blocks of a chunk; see spec.patches."""
     counts: Counts | None = None
-    """Contents of the bank, of all sites."""
+    """Statistics of the backups of all sites, as of the last validation."""
     site_counts: Counts | None = None
-    """Contents of the bank that belong to spec.site."""
+    """Statistics of the backups of spec.site, as of the last validation."""
     capabilities: Capabilities | None = None
-    """Features of the S3 store, as tested."""
+    """Tested features of the object store. The test runs at the first validation, after a change of the spec and after
+    an error, unless accessMode is ReadOnly."""
     encryption: EncryptionStatus | None = None
-    """Encryption of the bank, and the keys that open it."""
+    """Encryption state of the bank, and the IDs of its keys. Key IDs are not secret."""
     last_validation_time: Time | None = None
     """When the bank was last validated."""
     maintenance: MaintenanceStatus | None = None
-    """Result of the last collection, which frees space in the bank."""
+    """Result of the last garbage collection."""
     next_check_time: Time | None = None
     """When the next BankCheck of spec.maintenance.check is created."""
     catalog: CatalogStatus | None = None

@@ -20,15 +20,16 @@ from cinderbank.policy.volume_selection import is_child
 DEPRECATED = "Deprecated"
 """Reason of the Events."""
 
+_DEPRECATIONS = "docs/reference/compatibility.md"
 _COPIES = "spec.copyTo of the BackupBank"
-_NO_FIELD = "no field: remove it"
+_NO_FIELD = "the default behavior: remove the field"
 SUCCESSORS: Mapping[str, Mapping[str, str]] = {
-    "VolumeBackup": {"copies": _COPIES, "transport=Qcow2": "Glance, as which it is read"},
+    "VolumeBackup": {"copies": _COPIES, "transport=Qcow2": "Glance, which has the same effect"},
     "VolumeBackupPolicy": {
         "template.spec.copies": _COPIES,
-        "template.spec.transport=Qcow2": "Glance, as which it is read",
-        "group": "spec.selector. The volumes are backed up as a set, without a group snapshot; for backups of one"
-        " moment add spec.template.spec.hooks",
+        "template.spec.transport=Qcow2": "Glance, which has the same effect",
+        "group": "spec.selector. The volumes are backed up as a set, without a group snapshot; for backups of the"
+        " same point in time, add spec.template.spec.hooks",
         "verify": "spec.maintenance.check of the BackupBank",
         "concurrencyPolicy": f"{_NO_FIELD}, and a run skips a volume whose earlier backup is still running",
         "drill.every": "spec.drill.interval",
@@ -49,7 +50,7 @@ def warnings_of(raw: Mapping[str, Any]) -> Iterator[str]:
         for part in path.split("."):
             found = found.get(part) if isinstance(found, Mapping) else None
         if found == value if value else found not in (None, []):
-            yield f"spec.{name} is deprecated and still works (docs/upgrade.md). Its successor is {successor}"
+            yield f"spec.{name} is deprecated and still works ({_DEPRECATIONS}). It is replaced by {successor}"
 
 
 # VolumeBackup.
@@ -88,28 +89,29 @@ class CopyStatus(ApiModel):
     bank: ObjectName
     """Name of the BackupBank with the copy."""
     backup_id: BackupULID
-    """Id of the copy in that bank. It is the id of the backup, unless that bank has lost an earlier copy."""
+    """ID of the copy in that bank. It is the ID of the backup, unless that bank has lost an earlier copy."""
     phase: CopyPhase
-    """Pending, Copying, then Completed. After an error Retrying, or Stalled if someone has to act. While the object is
-    deleted: Deleting, then Deleted, or Left if the copy stays in its bank."""
+    """The phase is Pending, Copying, and then Completed. After an error it is Retrying, or Stalled if manual action is
+    needed. While the object is being deleted, it is Deleting and then Deleted, or Left if the copy stays in its
+    bank."""
     reason: Annotated[str, Cut(128)]
-    """One stable CamelCase word that says why."""
+    """Stable, machine-readable reason in CamelCase."""
     message: Annotated[str, Cut(1024)]
-    """An explanation for people."""
+    """Human-readable explanation."""
     last_transition_time: Time | None = None
     """When the phase last changed."""
     attempts: Count = 0
     """How many jobs were started for the copy."""
     failures: Count = 0
-    """Number of failures in a row."""
+    """Number of consecutive failures."""
     next_try_time: Time | None = None
     """When the operator retries after a failure."""
     completion_time: Time | None = None
     """When the copy was completed."""
     locked_until: Time | None = None
-    """Until when object lock keeps the copy in its bank, as its own seal claims. Unset if that bank did not lock it."""
+    """When the S3 Object Lock of the copy expires, according to its commit record. Unset if the copy is not locked."""
     progress: Progress | None = None
-    """How far the copy is."""
+    """Progress of the copy."""
 
 
 CopyStatuses = Annotated[
@@ -138,9 +140,9 @@ class ByteBounds(ApiModel):
     """A range of the volume."""
 
     first_byte: Count
-    """Its first byte, counted from 0."""
+    """Offset of the first byte, counted from 0."""
     last_byte: Count
-    """Its last byte."""
+    """Offset of the last byte."""
 
 
 class Difference(ApiModel):
@@ -149,7 +151,7 @@ class Difference(ApiModel):
     count: Annotated[int, Field(ge=1)]
     """Number of ranges."""
     different_bytes: Count
-    """Bytes in all ranges."""
+    """Total size of the ranges in bytes."""
     ranges: Annotated[tuple[ByteBounds, ...], Field(max_length=MAX_LOST_RANGES)]
     """The first 100 ranges."""
 
@@ -160,11 +162,11 @@ class DrillStatus(ApiModel):
     transport: Literal["Raw", "Qcow2", "Vdi"]
     """Format of the image."""
     transport_reason: Annotated[str, Cut(128)] | None = None
-    """Why this format was chosen, if it is that of status.transport."""
+    """Why this format was chosen, if it is the same as status.transport."""
     compared: bool = False
     """True if the whole volume was compared."""
     different: Difference | None = None
-    """Where it differs from the backup."""
+    """The ranges in which the volume differs from the backup."""
 
 
 def has_ranges_as_objects(raw: Mapping[str, Any]) -> bool:
@@ -185,10 +187,11 @@ class VolumeGroup(ApiModel):
     """A Cinder group whose volumes are backed up as a set."""
 
     group_id: Annotated[str, *uuid_checks("must be a group's UUID as shown by `openstack volume group list`")]
-    """Id (UUID) of the group in Cinder. A run backs up the volumes that the group has at that time."""
+    """ID (UUID) of the group in Cinder. A run backs up the volumes that the group has at that time."""
     consistency: Literal["Preferred", "Declared", "Required"] = "Preferred"
-    """Whether the backups must be of one moment, which only hooks can achieve. With Declared or Required and without
-    hooks the backups are made, and the policy is not Ready. Condition OneMoment has the result."""
+    """Whether the backups must capture the same point in time, which requires hooks. If it is Declared or Required and
+    there are no hooks, the backups are still created, but the policy is not Ready. The condition OneMoment shows the
+    result."""
 
 
 class PolicyVerify(ApiModel):
@@ -197,16 +200,16 @@ class PolicyVerify(ApiModel):
     rules = (
         rule(
             "has(self.samplePercent) == (!has(self.level) || self.level == 'Sample')",
-            "samplePercent goes with level Sample, and only with it",
+            "samplePercent is required with level Sample, and not allowed otherwise",
         ),
     )
 
     schedule: Annotated[str, Field(min_length=1, max_length=128)]
-    """Schedule like spec.schedule. spec.timeZone, spec.jitter and spec.suspend apply to it."""
+    """Cron schedule in the format of spec.schedule. spec.timeZone, spec.jitter and spec.suspend apply to it."""
     level: CheckLevel = CheckLevel.SAMPLE
     """Level of the BankChecks: Manifest, Existence, Sample or Full."""
     sample_percent: Annotated[int, Field(ge=1, le=100)] | None = None
-    """For level Sample: the share of chunks that each BankCheck reads. Each continues where the last one ended."""
+    """Percentage of chunks that each BankCheck reads at level Sample. Each continues where the previous one ended."""
     successful_history_limit: HistoryLimit = 3
     """Number of BankChecks of each bank that are kept if they found it intact. The last one is always kept."""
     failed_history_limit: HistoryLimit = 3
@@ -219,7 +222,7 @@ class VerifyStatus(ApiModel):
     next_run_time: Time | None = None
     """When the next BankChecks are created."""
     last_run_time: Time | None = None
-    """Scheduled time of the last ones."""
+    """Scheduled time of the last BankChecks."""
     runs: Count = 0
     """Number of runs, which is the seed of the next one."""
     missed_runs: Count = 0
@@ -227,15 +230,15 @@ class VerifyStatus(ApiModel):
     scheduled_until: Time | None = None
     """All scheduled times up to this one were run, missed or suspended."""
     observed_schedule: Annotated[str, Field(max_length=256)] | None = None
-    """The schedule and time zone for which scheduledUntil holds."""
+    """The schedule and time zone that scheduledUntil refers to."""
 
 
 class DrillCounts(ApiModel):
     """Numbers of the drills of a policy."""
 
     working: Count
-    """Drills that run."""
+    """Number of running drills."""
     waiting: Count
-    """Drills that are due and wait for their turn."""
+    """Number of drills that are due and queued."""
     found_different: Count = 0
-    """Drills that have found a difference."""
+    """Number of drills that found a difference."""

@@ -84,11 +84,11 @@ class RecoveryPointSpec(ApiModel):
     bank_ref: ObjectRef
     """The BackupBank with the backup."""
     backup_id: BackupULID
-    """Id of the backup. It can be restored at any site with this id."""
+    """ID of the backup. It can be restored at any site with this ID."""
     site: SiteName
     """Site that wrote the backup."""
     volume_id: VolumeUUID
-    """Id of the volume in Cinder at that site."""
+    """ID of the volume in Cinder at that site."""
 
 
 class RecoveryPointStatus(ApiModel):
@@ -105,10 +105,10 @@ class RecoveryPointStatus(ApiModel):
     volume_name: Name | None = None
     """Name of the volume when it was backed up."""
     claim: Annotated[str, Field(max_length=MAX_CLAIM)] | None = None
-    """NAMESPACE/NAME of the PersistentVolumeClaim that had the volume, if any."""
+    """NAMESPACE/NAME of the PVC that was bound to the volume, if any."""
     lineage: Annotated[dict[str, Name], Field(max_length=8)] | None = None
-    """The metadata of the volume that tells where it comes from: the restore that made it, the first volume of its line
-    (cinderbank.io/origin), and the claim that it was created for."""
+    """Volume metadata that records the origin of the volume: the restore that created it, the original volume that it
+    descends from (cinderbank.io/origin), and the PVC that it was created for."""
     volume_type: Name | None = None
     """Volume type of the volume at that site."""
     bootable: bool | None = None
@@ -116,7 +116,7 @@ class RecoveryPointStatus(ApiModel):
     tags: Annotated[dict[str, Name], Field(max_length=MAX_TAGS)] = Field(default_factory=dict)
     """Tags of the backup, limited to 32 tags and 4096 characters in total."""
     server: Server | None = None
-    """The server that had the volume, if the backup was made as a part of it."""
+    """The Nova server that the volume was attached to, if the backup is part of a server backup."""
     snapshot_time: Time | None = None
     """When the snapshot was taken: the recovery point."""
     size_gib: Count | None = None
@@ -132,14 +132,15 @@ class RecoveryPointStatus(ApiModel):
     content_format: Annotated[str, Field(max_length=16)] | None = None
     """Disk image format that the content of the volume looks like, if any."""
     fingerprint: Annotated[str, Field(max_length=64)] | None = None
-    """METHOD:HASH of the content. Two backups with the same METHOD have the same data if their HASH is equal."""
+    """Fingerprint of the content, in the form METHOD:HASH. Two backups with the same METHOD and HASH contain the same
+    data."""
     base_backup_id: Annotated[str, Field(max_length=26)] | None = None
-    """Id of the earlier backup whose unchanged chunks this one shares. A restore does not need that backup."""
+    """ID of the earlier backup whose unchanged chunks this one shares. A restore does not need that backup."""
     locked_until: Time | None = None
-    """Until when object lock keeps all that the backup needs in this bank, as its seal claims. It stays when that time
-    has passed. Unset if the backup has no lock."""
+    """When the S3 Object Lock of the backup in this bank expires, according to its commit record. The field remains set
+    after that time. Unset if the backup has no lock."""
     revision: Count | None = None
-    """Which fields the operator knew when it read the backup. For its own use."""
+    """For internal use. Records which fields the operator supported when it read the backup."""
     looked_at_time: Time | None = None
     """Deprecated: use lastReadTime."""
 
@@ -237,9 +238,9 @@ RECOVERY_POINT = Resource(
     kind="RecoveryPoint",
     plural="recoverypoints",
     short_name="rp",
-    description="RecoveryPoint mirrors one backup in a BackupBank, whichever site wrote it. The operator"
-    " creates and deletes it as spec.catalog of the BackupBank says. Deleting it deletes nothing in the"
-    " bank.",
+    description="RecoveryPoint represents one backup in a BackupBank, from any site. The operator creates and"
+    " deletes RecoveryPoints according to spec.catalog of the BackupBank. Deleting a RecoveryPoint does not delete"
+    " the backup.",
     spec=RecoveryPointSpec,
     status=RecoveryPointStatus,
     status_default={"conditions": WAITING},
@@ -253,8 +254,8 @@ RECOVERY_POINT = Resource(
         Column("Ready", condition_path("Ready"), "True if the backup is readable and not damaged"),
         AGE,
         Column("Claim", ".status.claim", "The PersistentVolumeClaim that had the volume"),
-        Column("Volume-ID", ".spec.volumeID", "Id of the volume in Cinder", wide=True),
-        Column("Backup-ID", ".spec.backupID", "Id of the backup, valid at any site", wide=True),
+        Column("Volume-ID", ".spec.volumeID", "ID of the volume in Cinder", wide=True),
+        Column("Backup-ID", ".spec.backupID", "ID of the backup, valid at any site", wide=True),
         Column("Name", ".status.backupName", "Name of the backup", wide=True),
         Column("Tags", ".status.tags", "Tags of the backup", wide=True),
         Column("Data", ".status.dataBytes", "Bytes that are not zeros", type="integer", wide=True),

@@ -56,12 +56,12 @@ StorageClassName = Annotated[
 
 
 class ClaimMetadata(ApiModel):
-    """The labels and annotations of a claim, without those that belong to its cluster."""
+    """The labels and annotations of a PVC, without those that belong to its cluster."""
 
     labels: Metadata = Field(default_factory=dict)
-    """The labels of the claim, without those that belong to its cluster."""
+    """Labels of the PVC, except for cluster-specific ones."""
     annotations: Metadata = Field(default_factory=dict)
-    """The annotations."""
+    """Annotations of the PVC, except for cluster-specific ones."""
     left_out: Annotated[tuple[Annotated[str, Cut(MOST_KEY_CHARACTERS)], ...], Field(max_length=MOST_NAMED)] = ()
     """Keys that are not kept because they are too large or invalid."""
 
@@ -70,9 +70,10 @@ class ClaimCreator(ApiModel):
     """What created a backed-up PVC."""
 
     kind: CreatorKind = CreatorKind.UNKNOWN
-    """Manifest (a StatefulSet or a deployment tool), Controller, Pod (an ephemeral volume) or Unknown."""
+    """Kind of creator: Manifest (a StatefulSet or a deployment tool), Controller, Pod (for an ephemeral volume) or
+    Unknown."""
     evidence: Annotated[str, Cut(512)] = ""
-    """The owner, field manager or label that shows it."""
+    """The owner reference, field manager or label that identifies the creator."""
     guessed: bool = False
     """True if the evidence is weak."""
 
@@ -85,17 +86,18 @@ class ClaimStatus(ApiModel):
     persistent_volume: ObjectName
     """Name of the PersistentVolume."""
     storage_class: StorageClassName = Field(alias="storageClassName", default="")
-    """Its StorageClass; empty for none."""
+    """StorageClass of the PVC. Empty if it has none."""
     access_modes: AccessModes = ()
-    """Its access modes."""
+    """Access modes of the PVC."""
     volume_mode: VolumeMode = VolumeMode.FILESYSTEM
-    """Filesystem or Block."""
+    """Volume mode of the PVC: Filesystem or Block."""
     fs_type: Annotated[str, Field(max_length=32)] = ""
-    """File system that the PersistentVolume names, if any. `unknown` if the operator may not read it."""
+    """File system type of the PersistentVolume, if any. It is `unknown` if the operator may not read the
+    PersistentVolume."""
     metadata: ClaimMetadata | None = None
-    """The labels and annotations that a backup stores, or that a restore gives to a claim that it creates."""
+    """The labels and annotations that a backup stores, or that a restore gives to a PVC that it creates."""
     creator: ClaimCreator | None = None
-    """Only in a restore: what created the backed-up PVC. See docs/databases.md."""
+    """What created the backed-up PVC. Set only in a restore. See docs/databases.md."""
 
 
 class Progress(ApiModel):
@@ -103,15 +105,15 @@ class Progress(ApiModel):
 
     summary: Word = Field(description="The most important figures in one line, for example `41 %  212 MiB/s  ETA 3m`.")
     percent: Annotated[int, Field(ge=0, le=100)]
-    """Share of the volume that is done. 100 only if all of it is."""
+    """Percentage of the volume that has been processed. It is 100 only when the whole volume is done."""
     bytes_total: Count
     """Size of the volume in bytes."""
     bytes_processed: Count
-    """Bytes of the volume that are done."""
+    """Bytes of the volume that have been processed."""
     bytes_stored: Count
     """Bytes written into the bank, after compression. 0 for a restore."""
     bytes_reused: Count
-    """Bytes that an earlier backup had already stored."""
+    """Bytes that were deduplicated, because an earlier backup had already stored them."""
     bytes_zero: Count
     """Bytes in chunks that contain only zeros, which are skipped. Zeros in other chunks are not counted here; compression
     removes them."""
@@ -125,22 +127,22 @@ class VolumeEncryption(ApiModel):
     """How Cinder encrypts the volume. It does not contain the key."""
 
     provider: Word
-    """For example luks."""
+    """Encryption provider, for example luks."""
     cipher: Word = ""
-    """For example aes-xts-plain64."""
+    """Cipher, for example aes-xts-plain64."""
     key_size_bits: Annotated[int, Field(ge=0, le=1 << 20)] = 0
-    """For example 256."""
+    """Key size in bits, for example 256."""
     control_location: Word = ""
-    """Where the volume is decrypted. front-end: on the server's host."""
+    """Where the volume is decrypted. The value front-end means on the compute host."""
     key_id: Annotated[str, Field(max_length=64, pattern="^[A-Za-z0-9-]*$")] = ""
-    """Id of the key in the key manager of the volume's own site."""
+    """ID of the key in the key manager of the volume's own site."""
 
 
 class SourceVolume(ApiModel):
     """The backed-up volume, as it was when the backup began."""
 
     id: CloudID = Field(alias="volumeID")
-    """Id of the volume in Cinder."""
+    """ID of the volume in Cinder."""
     name: Word = ""
     """Name of the volume."""
     size_gib: Count
@@ -160,7 +162,7 @@ class SourceVolume(ApiModel):
     status: Word = ""
     """Cinder's status of the volume at that time, for example in-use."""
     snapshot_id: CloudID | None = None
-    """Id of the snapshot that the volume was created from, if any."""
+    """ID of the snapshot that the volume was created from, if any."""
     created_at: Time | None = Field(alias="createdTime", default=None)
     """When the volume was created."""
     metadata: Metadata = Field(default_factory=dict)
@@ -168,21 +170,22 @@ class SourceVolume(ApiModel):
     image_metadata: Metadata = Field(default_factory=dict)
     """Properties of the image that the volume was created from. They are needed to boot from it."""
     server_ids: tuple[CloudID, ...] = Field(alias="serverIDs", default=(), max_length=4096)
-    """Ids of the servers that the volume was attached to."""
+    """IDs of the servers that the volume was attached to."""
 
 
 class Intent(ApiModel):
-    """An action that the operator began. After a lost answer it uses this to find the result."""
+    """An action that the operator started. If the response is lost, the operator uses this record to find the
+    result."""
 
     step: Word
     """The action, for example snapshot or transfer."""
     at: Time = Field(alias="time")
     """Time just before the request was sent."""
     tries: Count = 1
-    """How often the action was started because its earlier result failed or disappeared. Tries before a change of
+    """Number of attempts. An action is repeated if its result failed or disappeared. Attempts before a change of
     transport do not count."""
     resource_id: Annotated[str, Field(max_length=64, pattern="^[A-Za-z0-9._-]*$")] = ""
-    """Id of the result, if it is known."""
+    """ID of the result, if it is known."""
     seen: bool = False
     """True once the result was confirmed, so that it cannot appear late."""
 
@@ -191,48 +194,50 @@ class LastError(ApiModel):
     """The last error. It stays after a retry has succeeded."""
 
     reason: Word
-    """One stable CamelCase word, for example QuotaExceeded."""
+    """Stable, machine-readable reason, for example QuotaExceeded."""
     message: Text
     """What failed, and what to do about it."""
     request_id: Word = ""
-    """OpenStack's request id (req-...), which the logs of the cloud contain."""
+    """OpenStack request ID (req-...), for finding the request in the logs of the cloud."""
     at: Time = Field(alias="time")
     """When the error occurred."""
     retryable: bool
-    """True if the operator retries by itself."""
+    """True if the operator retries automatically."""
 
 
 class Delay(ApiModel):
     """What has held the run up since its last progress."""
 
     state: Literal["Unobserved", "Failing", "Waiting", "Queued", "Working"]
-    """Unobserved: cloud, bank or cluster cannot be read. Failing: a step or a transfer fails. Waiting: for a Pod, a claim
-    or a resource. Queued: others come first. Working: the cause is gone, but the run is no further than before."""
+    """Kind of delay. Unobserved means that the cloud, bank or cluster cannot be read. Failing means that a step or
+    transfer is failing. Waiting means that a Pod, PVC or other resource is not ready. Queued means that other
+    operations are ahead in the queue. Working means that the cause is resolved, but there is no new progress yet."""
     reason: Word = ""
-    """The latest cause in one stable CamelCase word, for example PodNotStarted."""
+    """The latest cause as a stable, machine-readable reason, for example PodNotStarted."""
     message: Text = ""
-    """The latest cause, for people."""
+    """Human-readable explanation of the latest cause."""
     at: Time = Field(alias="time")
-    """The seconds are counted up to this time."""
+    """The time up to which the durations of this delay are counted."""
     needs_person: bool = False
-    """True if the cause stays until someone corrects it."""
+    """True if manual action is needed to resolve the cause."""
     held_seconds: Count = 0
-    """How long the run was held up, by all causes together."""
+    """Total delay in seconds, from all causes."""
     paused_seconds: Count = 0
-    """How long it has been Working, or Queued at the same position."""
+    """Seconds spent in the state Working, or in the state Queued at the same queue position."""
     worked_seconds: Count = 0
-    """How long it had worked before. The more work would be lost, the longer the run waits."""
+    """Seconds of work before the delay. The more work would be lost, the longer the operator waits before it gives
+    up."""
 
 
 class Outcome(ApiModel):
-    """How the run ends. It is written once. While final is false, the clean-up is still in progress."""
+    """How the run ends. It is written once. While final is false, the cleanup is still in progress."""
 
     phase: Literal["Completed", "Failed", "Canceled"]
-    """Completed, Failed or Canceled."""
+    """The final phase: Completed, Failed or Canceled."""
     reason: Word
-    """One stable CamelCase word that says why."""
+    """Stable, machine-readable reason in CamelCase."""
     message: Text
-    """An explanation for people."""
+    """Human-readable explanation."""
     at: Time = Field(alias="time")
     """When the outcome was decided."""
     final: bool = False
@@ -243,7 +248,7 @@ class NoDevice(ApiModel):
     """Why the volume is not used as a device."""
 
     reason: Word
-    """One stable CamelCase word, for example DriverMissing."""
+    """Stable, machine-readable reason, for example DriverMissing."""
     message: Text
     """What is missing, and what to do about it."""
 
@@ -252,9 +257,9 @@ class Temporary(ApiModel):
     """A temporary resource that currently exists because of this object."""
 
     kind: Word
-    """snapshot, volume, image, persistentvolume or persistentvolumeclaim."""
+    """Kind of resource: snapshot, volume, image, persistentvolume or persistentvolumeclaim."""
     id: CloudID
-    """Its id in Cinder or Glance, or its uid in Kubernetes."""
+    """ID of the resource in Cinder or Glance, or its UID in Kubernetes."""
     name: Word = ""
     """Name of the resource."""
 
@@ -285,33 +290,33 @@ class RunStatus(ApiModel):
     observed_generation: Count | None = None
     """The metadata.generation that this status describes."""
     phase: Phase | None = None
-    """Phase of the run. A backup goes through Pending, Snapshotting, Cloning, Imaging, Transferring, Committing and
-    CleaningUp. A restore goes through Pending, Transferring, CreatingVolume and CleaningUp; a drill also through
-    Imaging and Comparing. With a device there is no Imaging, and CreatingVolume comes before Transferring.
-    Queued means that it waits for a free transfer slot. Both end in Completed, Failed or
-    Canceled. After that the phase only changes to Deleting."""
+    """Current phase. A backup goes through Pending, Snapshotting, Cloning, Imaging, Transferring, Committing and
+    CleaningUp. A restore goes through Pending, Transferring, CreatingVolume and CleaningUp, and a drill also through
+    Imaging and Comparing. The Device transport skips Imaging, and has CreatingVolume before Transferring. Queued means
+    waiting for a free transfer slot. The final phase is Completed, Failed or Canceled, and can only change to
+    Deleting."""
     conditions: Conditions | None = None
-    """Ready (True when Completed), Reconciling (True while the operator works on it), Stalled (True when someone has to
-    act), Accepted, Banked, CleanedUp."""
+    """Ready is True when the phase is Completed. Reconciling is True while the operator is working on the object.
+    Stalled is True if manual action is needed. Other conditions include Accepted, Banked and CleanedUp."""
     progress: Progress | None = None
-    """How far the transfer is."""
+    """Progress of the transfer. All byte counts except bytesStored refer to uncompressed volume data."""
     backup_id: BackupULID | None = None
-    """Id of the backup in the bank: 26 letters and digits that sort by time. For a VolumeBackup it is chosen before
+    """ID of the backup in the bank: 26 letters and digits that sort by time. For a VolumeBackup it is chosen before
     anything is created; with the name of the site it identifies the backup at every other site. For a VolumeRestore it
     is the backup that is restored."""
     site: SiteName | None = None
     """Site that wrote the backup (spec.site of its BackupBank)."""
     project: Word | None = None
-    """The OpenStack project in which the temporary resources are: its id, region and Keystone."""
+    """ID, region and Keystone of the OpenStack project that contains the temporary resources."""
     cloud: Word | None = None
-    """Cloud, project and region, for people. The wording may change in any release."""
+    """Human-readable description of the cloud, project and region. The wording may change in any release."""
     nodes_project: Word | None = None
     """The project of the cluster's nodes, if a volume is moved there to be attached."""
     source: SourceVolume | None = None
-    """The backed-up volume, as it was at that time."""
+    """Properties of the backed-up volume at the time of the backup."""
     claim: ClaimStatus | None = Field(alias="persistentVolumeClaim", default=None)
-    """The PersistentVolumeClaim and its PersistentVolume. For a backup: the claim that has the source. For a restore:
-    the claim that gets the new volume."""
+    """The PersistentVolumeClaim (PVC) and its PersistentVolume. In a backup, this is the PVC of the source volume. In a
+    restore, it is the PVC that gets the new volume."""
     snapshot_taken_at: Time | None = Field(alias="snapshotTime", default=None)
     """Time of the snapshot. The backup does not contain anything written later."""
     size_bytes: Count | None = None
@@ -322,34 +327,35 @@ class RunStatus(ApiModel):
     """The disk image format that the volume's own bytes look like, such as qcow2, vmdk or luks. Unset for an ordinary
     disk. A cloud may mistake such a volume for an image."""
     transport: Literal["Device", "Raw", "Qcow2", "Vdi"] | None = None
-    """Device, or the image format in which the data goes through Glance: as in spec.transport, or as Auto chose."""
+    """The transport in use: Device, or the image format in which the data passes through Glance."""
     no_device: NoDevice | None = None
-    """Why the volume is not used as a device, although spec.transport allows that."""
+    """Why the Device transport is not used, although spec.transport allows it."""
     transport_reason: Annotated[str, Field(max_length=64)] | None = None
-    """Why this transport was chosen, in one stable CamelCase word, for example MostlyEmpty."""
+    """Why this transport was chosen, as a stable, machine-readable reason, for example MostlyEmpty."""
     started_at: Time | None = Field(alias="startTime", default=None)
-    """When the work began."""
+    """When the backup or restore started."""
     completed_at: Time | None = Field(alias="completionTime", default=None)
-    """When the run ended as Completed, Failed or Canceled."""
+    """When the phase became Completed, Failed or Canceled."""
     outcome: Outcome | None = None
-    """How the run ends."""
+    """Result of the backup or restore. It is decided once, before the cleanup of temporary resources has finished."""
     last_error: LastError | None = None
     """The last error. It stays after a retry has succeeded."""
     failures: Count = 0
-    """Number of failures in a row. The operator waits longer after each of them. spec.retryLimit does not limit these,
-    but the tries in intents."""
+    """Number of consecutive failures. The operator backs off longer after each one. spec.retryLimit applies to the
+    tries in status.intents, not to this number."""
     next_try_at: Time | None = Field(alias="nextTryTime", default=None)
     """When the operator retries after a failure."""
     delay: Delay | None = None
-    """What has held the run up since its last progress, and for how long."""
+    """What has delayed the backup or restore since it last made progress, and for how long."""
     furthest_bytes: Count | None = None
-    """The most bytes that any attempt of the present transfer has processed. Only more than this counts as progress."""
+    """Highest number of bytes that any attempt of the current transfer has processed. A new attempt counts as progress
+    only after it exceeds this number."""
     transfer_attempt: Count = 0
     """How many transfers were started."""
     temporaries: Annotated[tuple[Temporary, ...], Field(max_length=TEMPORARIES_LIMIT)] = ()
-    """Temporary resources that currently exist because of this object. Empty after the clean-up."""
+    """Temporary resources that currently exist because of this object. Empty after the cleanup."""
     intents: Annotated[tuple[Intent, ...], Field(max_length=32)] = ()
-    """Actions that the operator has begun. For its own use."""
+    """For internal use. Actions that the operator has started."""
 
     @classmethod
     def remembered(cls, raw: object) -> Memory:

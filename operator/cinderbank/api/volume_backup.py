@@ -73,7 +73,7 @@ class SetProblem(ApiModel):
     """Why the snapshot was not taken as requested."""
 
     reason: Word
-    """One stable CamelCase word, for example HookFailed."""
+    """Stable, machine-readable reason, for example HookFailed."""
     message: Word
     """What happened, and what to do about it."""
     fatal: bool = False
@@ -84,34 +84,35 @@ class SetStatus(ApiModel):
     """How far the snapshots of the set are."""
 
     stage: sets.Stage
-    """The leader goes through Freezing, Snapshotting and Thawing. The other members are Following. All end in Done."""
+    """Stage of this member of the set. The leader goes through Freezing, Snapshotting and Thawing, while the other
+    members are Following. The final stage is Done."""
     deadline: Time
     """When the leader stops waiting in this stage."""
     leader: Annotated[str, Field(max_length=26, pattern="^[0-9A-Z]*$")] = ""
-    """Backup id of the member that runs the hooks and decides for the set."""
+    """Backup ID of the leader, which is the member that runs the hooks and coordinates the set."""
     members: BackupIDs = ()
-    """Only for the leader: the backup ids of the members."""
+    """Backup IDs of the members. Set only on the leader."""
     taken: BackupIDs = ()
     """The members whose snapshots were available before the thaw was requested. Only the leader lists others."""
     targets: Annotated[tuple[HookTarget, ...], Field(max_length=sets.MOST_HOOKS * sets.MOST_PODS)] = ()
-    """Only for the leader: the containers that may be frozen."""
+    """The containers that may be frozen. Set only on the leader."""
     hooks_done: Count = 0
-    """Only for the leader: the number of hooks whose command `before` is done."""
+    """Number of hooks whose `before` command has finished. Set only on the leader."""
     together: bool = False
     """True if all members took their snapshots together."""
     problem: SetProblem | None = None
     """Why the snapshot was not taken as requested."""
     waiting_for: Word = ""
-    """Only for the leader: the hook and the Pod that it waits for, and why."""
+    """The hook and Pod that the leader is waiting for, and why. Set only on the leader."""
     silent_since: Time | None = Field(alias="silentSinceTime", default=None)
-    """Only for the leader: since when a Pod of a hook cannot take part."""
+    """The time since which a Pod has been unable to run its hook. Set only on the leader."""
 
 
 class LossStatus(ApiModel):
     """Why a backup that was committed cannot be restored from its bank now."""
 
     reason: Word
-    """BackupGone, BankGone or BackupDamaged."""
+    """Kind of loss: BackupGone, BankGone or BackupDamaged."""
     message: Annotated[str, Field(max_length=1024)]
     """What was found, and what to do about it."""
 
@@ -124,26 +125,27 @@ class VolumeBackupStatus(RunStatus):
     manifest_digest: Annotated[str, Field(max_length=128, pattern="^[a-z0-9]+:[0-9a-f]+$")] | None = None
     """Digest of the backup's manifest in the bank, `sha256:<hex>`. It is set once the backup is committed."""
     base_id: BackupULID | None = Field(alias="baseBackupID", default=None)
-    """Id of the earlier backup of this volume whose unchanged data is shared; progress.bytesReused says how much. That
-    backup can be deleted at any time without affecting this one."""
+    """ID of the earlier backup of this volume that this incremental backup was deduplicated against; see
+    progress.bytesReused. That backup can be deleted at any time without affecting this one."""
     locked_until: Time | None = None
-    """Until when object lock keeps all that the backup needs in its bank, as its seal claims. It stays when that time has
-    passed. Unset if the backup was made without spec.lock of the BackupBank."""
+    """When the S3 Object Lock of the backup expires, according to its commit record. The field remains set after that
+    time. Unset if the BackupBank had no spec.lock when the backup was created."""
     loss: LossStatus | None = None
     """Set while the backup is missing from the bank, or known to be damaged. Ready and Banked are False then; the phase
     stays Completed."""
     set: SetStatus | None = None
-    """How far the snapshots of the set and the hooks are. The conditions Together and Consistent show the result."""
+    """Progress of the snapshots and hooks of the set. The conditions Together and Consistent show the result."""
     source_tags: Annotated[dict[str, Annotated[str, Field(max_length=255)]], Field(max_length=16)] | None = None
-    """Tags that the backup gets for the server of the volume, for its claim in another namespace, or because the claim
-    that its metadata names does not have it any more."""
+    """Tags that the operator adds to the backup. They record the server of the volume, its PVC in another namespace, or
+    that the PVC named in the volume's metadata does not use the volume any more."""
     server_description: Annotated[str, Field(max_length=256 << 10)] | None = None
-    """Like spec.server, as JSON text. Set if the volume turned out to be the only one of a server."""
+    """Description of the server in the format of spec.server, as JSON text. Set if the volume is the only volume of a
+    server."""
     adopted: bool | None = None
-    """True if this object took no snapshot, and stands for a backup that it found in the bank."""
+    """True if this object adopted an existing backup in the bank instead of taking a snapshot."""
     ignores_delete: bool | None = None
-    """True if deletionPolicy was Delete before the object found its backup. Deleting the object then keeps the backup,
-    until deletionPolicy has been Retain once."""
+    """True if deletionPolicy was already Delete when the object adopted its backup. Deleting the object then keeps the
+    backup. To enable deletion, set deletionPolicy to Retain and then back to Delete."""
     copies: CopyStatuses | None = None
     """Deprecated: use status.copies of the BackupBank. The copies of spec.copies; condition Copied is True when all
     exist."""
@@ -162,8 +164,8 @@ class VolumeBackupStatus(RunStatus):
 CancelSwitch = Annotated[
     bool,
     Field(
-        description="Set to true to stop the run and to clean up; its phase then becomes Canceled. It cannot"
-        " be set back to false, and has no effect once the phase is final."
+        description="Set to true to stop the operation and clean up. The phase then becomes Canceled. The field"
+        " cannot be set back to false, and has no effect once the phase is final."
     ),
 ]
 RetryLimit = Annotated[
@@ -171,7 +173,7 @@ RetryLimit = Annotated[
     Field(
         ge=0,
         le=100,
-        description="How often a failed step is repeated before the phase becomes Failed. Outages do not count.",
+        description="Number of retries of a failed step before the phase becomes Failed. Outages do not count.",
     ),
 ]
 
@@ -180,15 +182,15 @@ class Timeouts(ApiModel):
     """How long a step may take before it counts as failed, for example 90s, 15m or 1h30m."""
 
     snapshot: Duration = "10m"
-    """For Cinder to take the snapshot."""
+    """Timeout for Cinder to take the snapshot."""
     clone: Duration = "1h"
-    """For Cinder to create the temporary volume of a backup."""
+    """Timeout for Cinder to create the temporary volume of a backup."""
     image: Duration = "6h"
-    """For Cinder to copy the volume into the temporary image, or for a restore out of it."""
+    """Timeout for Cinder to copy the volume into the temporary Glance image or, in a restore, out of it."""
     no_progress: Duration = "15m"
     """A transfer that makes no progress for this long is started again."""
     attach: Duration = "5m"
-    """For a Job with a device to start. After that, transport Auto continues through Glance."""
+    """Timeout for a Job with an attached device to start. After it, the transport Auto falls back to Glance."""
 
     def to_domain(self) -> state.Timeouts:
         """Raises InvalidSpec."""
@@ -214,13 +216,13 @@ class BackupSource(ApiModel):
     rules = (exactly_one("volumeID", "volumeName", "persistentVolumeClaim", "snapshotID"),)
 
     volume_id: VolumeUUID | None = None
-    """Id (UUID) of the volume in Cinder."""
+    """ID (UUID) of the volume in Cinder."""
     volume_name: Annotated[str, Field(min_length=1, max_length=255)] | None = None
     """Name of the volume in Cinder. If several volumes of the project have this name, the backup fails."""
     persistent_volume_claim: ClaimSource | None = None
     """A PersistentVolumeClaim in this namespace whose volume is backed up."""
     snapshot_id: SnapshotUUID | None = None
-    """Id (UUID) of an existing snapshot in Cinder to back up. No new snapshot is taken, and this one is never deleted.
+    """ID (UUID) of an existing snapshot in Cinder to back up. No new snapshot is taken, and this one is never deleted.
     It must be available, and must exist until the phase Imaging has ended."""
 
 
@@ -230,9 +232,9 @@ class BackupSet(ApiModel):
     name: ShortName
     """Name of the set. Use a new name each time."""
     size: Annotated[int, Field(ge=1, le=sets.MOST_MEMBERS)]
-    """Number of VolumeBackups in the set. They wait two minutes for one that does not exist."""
+    """Number of VolumeBackups in the set. The members wait up to two minutes for a missing member to be created."""
     partial: bool | None = None
-    """True if other volumes belong with these and are not in the set. Together and Consistent are then False."""
+    """True if related volumes are missing from the set. The conditions Together and Consistent are then False."""
 
 
 class PodSelector(ApiModel):
@@ -243,7 +245,7 @@ class PodSelector(ApiModel):
         Field(max_length=32),
         Ruled("self.size() > 0", "set at least one label; an empty map would match all Pods"),
     ]
-    """Labels that a Pod must have, all of them."""
+    """A Pod must have all of these labels."""
 
 
 Script = Annotated[str, Field(min_length=1, max_length=2048)]
@@ -258,24 +260,30 @@ class Hook(ApiModel):
     )
 
     name: ShortName
-    """Name of the hook, for messages."""
+    """Name of the hook, which is shown in messages."""
     pod_selector: PodSelector
-    """The hook runs in all running Pods with these labels at once, when all can take part. There must be 1 to 16."""
+    """Selects the Pods in which the hook runs. It must match 1 to 16 running Pods. The hook starts in all of them in
+    parallel, once all of them are able to run it."""
     container: ShortName | None = None
-    """The container. The Pod's annotation cinderbank.io/hook-containers must list it. Defaults to the first one there."""
+    """Container in which the hook runs. It must be listed in the Pod's annotation cinderbank.io/hook-containers, and
+    defaults to the first container listed there."""
     before: Script | None = None
-    """Runs with `sh -ec` before the snapshots. Take passwords from the container's environment or files."""
+    """Command that runs with `sh -ec` before the snapshots. Read passwords from the container's environment or
+    files."""
     ready_line: Annotated[str, Field(max_length=255), Matching("^[ -~]+$", "must be one line of ASCII")] | None = None
-    """For a lock that ends with its session. The snapshots begin when `before` prints this line. It must keep running
-    until its standard input is closed after the snapshots, and then exit with 0."""
+    """If set, the snapshots begin when `before` prints this line. Use it for a database lock that is released when its
+    session ends. The command must keep running until its standard input is closed after the snapshots, and then exit
+    with code 0."""
     after: Script | None = None
-    """Runs with `sh -ec` after the snapshots, also if `before` failed. It is tried three times."""
+    """Command that runs with `sh -ec` after the snapshots, even if `before` failed. It is tried up to three times."""
     timeout: Duration = "30s"
-    """Time limit for each command."""
+    """Timeout for each command."""
     max_freeze: Duration = "2m"
-    """This long after `before` the container thaws by itself, also without the operator. That counts as an error."""
+    """Maximum time that the application stays frozen after `before`. The container then thaws it automatically, even if
+    the operator is down. This counts as a hook error."""
     on_error: sets.OnError = sets.OnError.FAIL
-    """Fail: the backups of the set fail. Continue: they are made, and their condition Consistent is False."""
+    """What happens if the hook fails. With Fail, the backups of the set fail. With Continue, they are created, and
+    their condition Consistent is False."""
 
     def to_domain(self) -> sets.Hook:
         """Raises InvalidSpec."""
@@ -295,7 +303,7 @@ class Hook(ApiModel):
 Hooks = Annotated[
     tuple[Hook, ...],
     Field(max_length=sets.MOST_HOOKS),
-    Ruled("self.all(a, self.exists_one(b, a.name == b.name))", "each hook needs a name of its own"),
+    Ruled("self.all(a, self.exists_one(b, a.name == b.name))", "each hook needs a unique name"),
 ]
 
 _ANEW = "create a new VolumeBackup instead"
@@ -346,13 +354,13 @@ class VolumeBackupSpec(ApiModel):
     bank_ref: ObjectRef
     """The BackupBank that stores the backup."""
     server: Server | None = None
-    """The server that has the volume; it is stored with the backup. A policy with selector.servers sets it, and so does
-    `cinderbank backup --server`."""
+    """Description of the Nova server that the volume is attached to, which is stored with the backup. It is set by a
+    policy with selector.servers, and by `cinderbank backup --server`."""
     backup_name: Annotated[str, Field(min_length=1, max_length=255)] | None = None
     """Name of the backup in the bank. It need not be unique. Defaults to metadata.name."""
     backup_id: BackupULID | None = None
-    """Id of a backup of this source that this site has in the bank. The object then stands for it, and takes no
-    snapshot. A policy with retention.adopt sets it."""
+    """ID of an existing backup of this source that this site wrote to the bank. The object adopts that backup instead
+    of taking a snapshot. A policy with retention.adopt sets this field."""
     description: Annotated[str, Field(max_length=1024)] | None = None
     """Free text that is stored with the backup, for example its purpose."""
     deletion_policy: DeletionPolicy = DeletionPolicy.RETAIN
@@ -363,29 +371,28 @@ class VolumeBackupSpec(ApiModel):
     """While true, the backup in the bank is not deleted. If deletionPolicy is Delete, the deletion of this object
     waits. Can be changed at any time."""
     timeouts: Timeouts = Timeouts()
-    """Time limits of the steps."""
+    """Timeouts of the individual steps, for example 90s, 15m or 1h30m."""
     retry_limit: RetryLimit = 3
     incremental: Incremental = Incremental.AUTO
-    """Auto stores only what has changed since the newest usable backup of the same volume that this site has in the
-    bank, if there is one. Each backup can still be restored by itself, and any can be deleted. Full stores everything
-    again."""
+    """Auto creates an incremental backup, which stores only the changes since this site's newest usable backup of the
+    volume, if there is one. Every backup can still be restored or deleted independently. Full stores all data again."""
     transport: Literal["Auto", "Device", "Glance", "Raw", "Vdi", "Qcow2"] = "Auto"
-    """How the volume is read. Device attaches a copy of it to a Job. Raw and Vdi copy it into a Glance image of that
-    format; Vdi has only used data. Glance chooses between these two. Auto uses Device, unless that is impossible;
-    status.noDevice then says why. Qcow2 is deprecated and means Glance."""
+    """How the volume is read. Device attaches a copy of the volume to a Job. Raw and Vdi copy it into a Glance image of
+    that format, and a Vdi image contains only used data. Glance chooses between Raw and Vdi. Auto uses Device if
+    possible and otherwise Glance, with the reason in status.noDevice. Qcow2 is deprecated and means Glance."""
     encrypted_volumes: EncryptedVolumes = EncryptedVolumes.REENCRYPT
-    """What to do with a volume that Cinder encrypts. Reencrypt reads its plain text from a device, and encrypts it with
-    the bank's key. EscrowKey copies the ciphertext through Glance, and stores the volume's key from the key manager
-    (Barbican) with it, encrypted with the bank's key. Both need a bank with encryption, and anyone who has the bank's
-    key can restore the volume at any site. Refuse fails before anything is created."""
+    """How to back up a volume that Cinder encrypts. Reencrypt reads the plaintext from a device and encrypts it with
+    the bank's encryption key. EscrowKey copies the ciphertext through Glance, and stores the volume's key from the key
+    manager (Barbican) with it, encrypted with the bank's key. Both require an encrypted bank, and anyone who has the
+    bank's key can restore the volume at any site. With Refuse, the backup fails before anything is created."""
     tags: Annotated[Tags, Field(max_length=32)] = Field(default_factory=dict)
     """Labels that are stored with the backup, for example app: db. A restore can select by them."""
     set: BackupSet | None = None
     """VolumeBackups with the same set, cloudCredentialsRef and hooks take their snapshots together, before they wait
     in the queue."""
     hooks: Hooks | None = None
-    """Commands that run in Pods of this namespace: in this order before the snapshots, and in reverse order after them.
-    They run once for a set. The namespace and the Pods must allow it; see docs/servers.md."""
+    """Commands that run in Pods of this namespace, in the listed order before the snapshots and in reverse order after
+    them. They run once per set. The namespace and the Pods must allow hooks; see docs/hooks.md."""
     copies: Annotated[tuple[CopyTarget, ...], Field(max_length=MOST_COPIES)] | None = None
     """Deprecated: use spec.copyTo of the BackupBank. Other banks that get a copy once the backup is Completed. The
     copies are deleted with the backup. A bank that is removed from this list keeps its copy."""
@@ -444,7 +451,7 @@ VOLUME_BACKUP = Resource(
         AGE,
         Column("Transport", ".status.transport", "Device, Raw or Vdi", wide=True),
         Column("Volume-ID", ".status.source.volumeID", "The volume in Cinder", wide=True),
-        Column("Backup-ID", ".status.backupID", "Id of the backup, for a restore at any site", wide=True),
+        Column("Backup-ID", ".status.backupID", "ID of the backup, for a restore at any site", wide=True),
         LOCKED_UNTIL,
         MESSAGE,
     ),

@@ -56,22 +56,22 @@ class RunUnderWay(ApiModel):
     """A run whose backups are still being created."""
 
     at: Time = Field(alias="time")
-    """The scheduled time of the run; for a trigger the time when it was seen."""
+    """Scheduled time of the run, or the time at which the operator saw the trigger."""
     trigger: Annotated[str, Field(max_length=256)] | None = None
     """The spec.trigger that started it; unset for a scheduled run."""
     repeat: bool | None = None
-    """True if it only repeats failed backups."""
+    """True if the run only retries failed backups."""
 
 
 class PolicyVolume(ApiModel):
     """A volume that the policy selects."""
 
     volume_id: CloudID
-    """Id of the volume in Cinder."""
+    """ID of the volume in Cinder."""
     name: VolumeName | None = None
     """Name of the volume in Cinder."""
     recovery_point: Time | None = None
-    """Snapshot time of its newest good backup; unset if it has none."""
+    """Snapshot time of the newest good backup of the volume. Unset if it has none."""
     created_time: Time | None = None
     """When the volume was created; only set if it has no good backup."""
 
@@ -82,11 +82,11 @@ class Judgement(ApiModel):
     name: ObjectName
     """Name of the VolumeBackup."""
     recovery_point: Time
-    """When its snapshot was taken."""
+    """Snapshot time of the backup."""
     kept: bool
     """True if the backup is kept."""
     why: Annotated[tuple[Annotated[str, Field(max_length=32)], ...], Field(max_length=10)]
-    """Why it is kept or deleted; docs/policies.md explains the values."""
+    """Why the backup is kept or deleted. docs/reference/policies.md explains the values."""
 
 
 class RetentionStatus(ApiModel):
@@ -95,9 +95,10 @@ class RetentionStatus(ApiModel):
     kept: Count
     """Number of VolumeBackups that are kept."""
     to_delete: Count = 0
-    """Number of VolumeBackups to delete; with dryRun, that would be deleted."""
+    """Number of VolumeBackups that will be deleted or, with dryRun, that would be deleted."""
     preview: Annotated[tuple[Judgement, ...], Field(max_length=MAX_LISTED)] = ()
-    """Some of the VolumeBackups: first those to delete, the oldest first, then the newest of those that are kept."""
+    """A partial list of the retention decisions. It begins with the VolumeBackups to delete, oldest first, followed by
+    the newest ones that are kept."""
     going: Count | None = None
     """Deprecated: use toDelete."""
     deleted_in_run: Count | None = None
@@ -108,24 +109,24 @@ class EarlierBackups(ApiModel):
     """Backups in the bank that have no VolumeBackup, for example because the cluster was rebuilt."""
 
     count: Count
-    """Number of those that this policy has made. spec.retention.adopt makes VolumeBackups of them."""
+    """Number of such backups that this policy created. spec.retention.adopt creates VolumeBackups for them."""
     volumes: Count = 0
-    """Number of volumes that they are of."""
+    """Number of volumes that these backups belong to."""
     oldest_time: Time | None = None
-    """Snapshot time of the oldest one."""
+    """Snapshot time of the oldest of these backups."""
     newest_time: Time | None = None
-    """Snapshot time of the newest one."""
+    """Snapshot time of the newest of these backups."""
     unproven: Count = 0
-    """Number of others that may be of this policy, but do not show it. They are never adopted."""
+    """Number of other backups that may belong to this policy, but do not record it. They are never adopted."""
 
 
 class GoneVolume(ApiModel):
     """A volume with backups of this policy that Cinder does not have any more."""
 
     volume_id: CloudID
-    """Id that the volume had in Cinder."""
+    """ID that the volume had in Cinder."""
     since_time: Time
-    """When Cinder first said so. spec.retention.expireGoneAfter counts from here."""
+    """When Cinder first reported the volume as missing. spec.retention.expireGoneAfter counts from this time."""
 
 
 class Unprotected(ApiModel):
@@ -134,11 +135,11 @@ class Unprotected(ApiModel):
     count: Count
     """Number of these volumes."""
     volumes: Annotated[tuple[PolicyVolume, ...], Field(max_length=MAX_LISTED)] = ()
-    """Some of these volumes, sorted by id."""
+    """A partial list of these volumes, sorted by ID."""
 
 
 class VolumeBackupPolicyStatus(ApiModel):
-    """What the operator found and did; written by the operator only."""
+    """The state of the policy. Only the operator writes it."""
 
     # Fields with an alias have the names of RunMemory, so that `remembering` and `to` need no translation.
 
@@ -146,10 +147,11 @@ class VolumeBackupPolicyStatus(ApiModel):
     """The metadata.generation that this status describes."""
     conditions: Conditions | None = None
     """Ready is True if the policy works as specified. RPOMet is True if the newest good backup of every volume is
-    younger than spec.rpo. RetentionApplied is True if all backups that should be deleted are deleted. BackupsMade is
-    present, and False, only if the last run could not create all its backups. Drilled is True if the last drill of each
-    volume got every byte back. BackupsSucceeded is False if the last backup of a volume failed, is Stalled or is lost.
-    Consistent, only with hooks, is True if the newest good backups of all volumes are of one freeze."""
+    younger than spec.rpo. RetentionApplied is True if all expired backups have been deleted. BackupsMade is present,
+    and False, only if the last run could not create all its backups. Drilled is True if the last drill of each volume
+    restored identical data. BackupsSucceeded is False if the last backup of a volume failed, is Stalled or is lost.
+    Consistent is present only with hooks, and is True if the newest good backups of all volumes were taken during the
+    same freeze."""
     next_run_time: Time | None = None
     """When the next scheduled run starts."""
     last_run_at: Time | None = Field(alias="lastRunTime", default=None)
@@ -167,11 +169,11 @@ class VolumeBackupPolicyStatus(ApiModel):
     judged_until: Time | None = Field(alias="scheduledUntil", default=None)
     """All scheduled times up to this one were run, missed or suspended."""
     fingerprint: Annotated[str, Field(max_length=256)] | None = Field(alias="observedSchedule", default=None)
-    """The schedule and time zone for which scheduledUntil holds."""
+    """The schedule and time zone that scheduledUntil refers to."""
     last_repeat_at: Time | None = Field(alias="lastRepeatTime", default=None)
-    """When failed backups of the last run were last repeated."""
+    """When the failed backups of the last run were last retried."""
     next_repeat_time: Time | None = None
-    """When failed backups are repeated next."""
+    """When failed backups will be retried next."""
     deleted_in_run: Count = 0
     """Number of VolumeBackups that retention has deleted since the last run began."""
     volumes_selected: Count = 0
@@ -179,27 +181,29 @@ class VolumeBackupPolicyStatus(ApiModel):
     volumes_covered: Count = 0
     """Number of selected volumes with a good backup."""
     volumes: Annotated[tuple[PolicyVolume, ...], Field(max_length=MAX_LISTED)] = ()
-    """Some of the selected volumes, those with the oldest recovery point first."""
+    """A partial list of the selected volumes, beginning with the oldest recovery point."""
     oldest_recovery_point: Time | None = None
-    """The time from which spec.rpo counts for the worst volume. For one without a backup: when it, or the policy, was
-    created."""
+    """The oldest recovery point among the selected volumes, which is compared with spec.rpo. For a volume without a
+    backup, the creation time of the volume or of the policy is used."""
     lost_volumes: Annotated[tuple[PolicyVolume, ...], Field(max_length=MAX_LISTED)] | None = None
-    """Some of the volumes that have dropped out of the selection and still exist."""
+    """A partial list of the volumes that have stopped matching the selector but still exist."""
     released_volume_ids: Annotated[tuple[CloudID, ...], Field(max_length=MOST_RELEASED)] | None = None
-    """Volumes that have left the selection on purpose: by exclude, an edit of the selector, or a restore."""
+    """Volumes that were deliberately removed from the selection by exclude, a change of the selector, or a restore."""
     observed_selector: Annotated[str, Field(max_length=64)] | None = None
-    """Digest of spec.selector without exclude, to notice an edit."""
+    """Digest of spec.selector without exclude, which the operator uses to detect changes."""
     retention: RetentionStatus | None = None
     """Result of the retention rules."""
     earlier_backups: EarlierBackups | None = None
-    """Backups of this policy in the bank that have no VolumeBackup. Unset if there is none."""
+    """Backups of this policy in the bank that have no VolumeBackup, for example because the cluster was rebuilt. Unset
+    if there are none."""
     gone_volumes: Annotated[tuple[GoneVolume, ...], Field(max_length=MOST_GONE)] | None = None
-    """Only with spec.retention.expireGoneAfter: the volumes whose backups will expire."""
+    """Volumes that are missing from Cinder and whose backups will expire. Set only with
+    spec.retention.expireGoneAfter."""
     unprotected: Unprotected | None = None
-    """Volumes of the project that no policy of this namespace backs up. Only the first policy, by name, of those with
-    the same cloud credentials reports them."""
+    """Volumes of the project that no policy in this namespace backs up. If several policies use the same cloud
+    credentials, only the first one by name reports them."""
     drills: DrillCounts | None = None
-    """Deprecated: use condition Drilled. Numbers of the drills of spec.drill."""
+    """Deprecated: use condition Drilled. Counts of the drills of spec.drill."""
     verify: VerifyStatus | None = None
     """Deprecated: use status.nextCheckTime of the BackupBank. State of the schedule of spec.verify; condition Checked
     has the result."""
@@ -245,9 +249,9 @@ class ClaimPattern(ApiModel):
     """Selects PersistentVolumeClaims of this namespace."""
 
     match_labels: Annotated[
-        Labels, Ruled("self.size() > 0", "set at least one label; an empty map would match no or all claims by mistake")
+        Labels, Ruled("self.size() > 0", "set at least one label; an empty map would match no or all PVCs by mistake")
     ]
-    """Labels that a claim must have, all of them."""
+    """A PVC must have all of these labels."""
 
 
 class ServerPattern(ApiModel):
@@ -258,11 +262,11 @@ class ServerPattern(ApiModel):
     )
 
     ids: Annotated[tuple[ServerUUID, ...], Field(max_length=256)] = ()
-    """Ids (UUIDs) of servers in Nova."""
+    """IDs (UUIDs) of servers in Nova."""
     names: Annotated[tuple[CinderName, ...], Field(max_length=64)] = ()
     """Names of servers in Nova, with patterns as in volumeNames."""
     metadata: _Metadata = Field(default_factory=dict)
-    """Metadata that a server must have in Nova, all entries."""
+    """A server must have all of these metadata entries in Nova."""
 
 
 class VolumePattern(ApiModel):
@@ -277,15 +281,15 @@ class VolumePattern(ApiModel):
     )
 
     volume_ids: Annotated[tuple[VolumeUUID, ...], Field(max_length=256)] = ()
-    """Ids (UUIDs) of volumes in Cinder."""
+    """IDs (UUIDs) of volumes in Cinder."""
     volume_names: Annotated[tuple[CinderName, ...], Field(max_length=64)] = ()
     """Names of volumes in Cinder. Patterns are allowed: * matches any text, ? one character, and [ab] one of the listed
     characters. Case-sensitive."""
     metadata: _Metadata = Field(default_factory=dict)
-    """Metadata that a volume must have in Cinder, all entries."""
+    """A volume must have all of these metadata entries in Cinder."""
     persistent_volume_claims: ClaimPattern | None = None
     """Volumes of bound PersistentVolumeClaims in this namespace (driver cinder.csi.openstack.org). Only the first 5000
-    matching claims, by name, are used."""
+    matching PVCs, by name, are used."""
     servers: ServerPattern | None = None
     """All volumes that are attached to these servers. See docs/servers.md."""
 
@@ -358,41 +362,44 @@ class Retention(ApiModel):
     keep_last: Keep = None
     """Keeps this many of the newest backups."""
     keep_hourly: Keep = None
-    """Keeps the newest backup of each hour, for this many hours that have one. Hours, days, weeks, months and years
+    """Keeps the newest backup of each of the last N hours that have a backup. Hours, days, weeks, months and years
     follow spec.timeZone."""
     keep_daily: Keep = None
-    """Keeps the newest backup of each day, for this many days that have one."""
+    """Keeps the newest backup of each of the last N days that have a backup."""
     keep_weekly: Keep = None
-    """Keeps the newest backup of each week, for this many weeks that have one. Weeks begin on Monday."""
+    """Keeps the newest backup of each of the last N weeks that have a backup. Weeks begin on Monday."""
     keep_monthly: Keep = None
-    """Keeps the newest backup of each month, for this many months that have one."""
+    """Keeps the newest backup of each of the last N months that have a backup."""
     keep_yearly: Keep = None
-    """Keeps the newest backup of each year, for this many years that have one."""
+    """Keeps the newest backup of each of the last N years that have a backup."""
     keep_within: Age | None = None
     """Keeps all backups that are at most this much older than the newest good one of their volume, for example 36h, 90d
     or 1y6mo. A month has 31 days, a year 366."""
     min_good: Annotated[int, Field(ge=1, le=1000)] = 1
-    """Always keeps this many of the newest good backups, whatever the keep rules say. A backup is good if it is
+    """Always keeps this many of the newest good backups, regardless of the keep rules. A backup is good if it is
     Completed, is present in the bank, and no check has found damage."""
     failed_last: Annotated[int, Field(ge=0, le=1000)] = 3
     """Keeps this many of the newest failed VolumeBackups, so that users can read their errors; they have no data in the
     bank. The newest one is always kept until there is a newer good backup."""
     max_deletes_per_run: Annotated[int, Field(ge=0, le=10_000)] | None = None
     """Maximum number of VolumeBackups to delete between two runs. Failed ones are deleted first, then the oldest.
-    Unset: twice the number of volumes with backups, at least 10."""
+    Defaults to twice the number of volumes with backups, and at least 10."""
     dry_run: bool = False
-    """Deletes nothing; status.retention.preview shows what would be deleted."""
+    """If true, retention deletes nothing, and status.retention.preview shows what it would delete."""
     include_replaced: bool | None = None
-    """If true, the backups of a volume and of the restored one that has replaced it are one history, which the rules
-    thin out. Otherwise all backups of the old volume stay: after a rollback they are the only copy of its later data."""
+    """If true, the retention rules treat the backups of a volume and of the restored volume that replaced it as one
+    history. Otherwise all backups of the old volume are kept, because after a rollback they are the only backups of its
+    later data."""
     adopt: Literal["Keep", "Prune"] | None = None
-    """Makes VolumeBackups of the backups in status.earlierBackups. The bank does not know which of them had spec.hold.
-    Keep: retention deletes no adopted backup, so that you can hold them again. Prune: the rules apply to them. Unset:
-    none is adopted, and those that were are kept. Prune also takes over VolumeBackups that were restored with their status.
-    Neither has an effect while another cluster is active under the site's name."""
+    """Creates VolumeBackups for the backups in status.earlierBackups. The bank does not record which of them had
+    spec.hold. With Keep, retention does not delete adopted backups, so that you can set spec.hold again. With Prune,
+    the retention rules apply to them, and the policy also takes over VolumeBackup objects that were restored with their
+    status. If unset, nothing is adopted, and previously adopted backups are kept. The field has no effect while another
+    cluster is active under the same site name."""
     expire_gone_after: Age | None = None
-    """Deletes all backups of a volume once Cinder has not had it for this long, for example 90d or 6mo. Held ones stay,
-    and so do all if its claim or name now has a volume that was not restored from it. Unset: they stay."""
+    """Deletes all backups of a volume after it has been missing from Cinder for this long, for example 90d or 6mo.
+    Backups with spec.hold are kept. All backups are kept if the volume's PVC or name belongs to a new volume that was
+    not restored from it. If unset, the last backups of a deleted volume do not expire."""
 
     def to_domain(self) -> rules_of_retention.Retention:
         """Raises InvalidSpec (RetentionKeepsNothing) if all keep rules are 0."""
@@ -424,22 +431,23 @@ class PolicyDrill(ApiModel):
     """Restore drills: backups are restored into a scratch volume, which is compared with the backup and deleted."""
 
     interval: Duration = "168h"
-    """Least time between the backups of a volume that are drilled. The newest good backup is drilled if the last
-    drilled one is older by this much."""
+    """Minimum time between two drilled backups of a volume. A drill tests the newest good backup when it is at least
+    this much newer than the last backup that was tested."""
     max_concurrent: Annotated[int, Field(ge=1, le=100)] = 1
-    """Maximum number of drills of this policy that run at once. They use the same transfer slots of the operator as
-    backups."""
+    """Maximum number of drills of this policy that run concurrently. They use the same transfer slots of the operator
+    as backups."""
     volume_type: CinderName | None = None
-    """Volume type of the scratch volumes; an encrypted one needs devices. Defaults to the type of the volume."""
+    """Volume type of the scratch volumes. An encrypted type requires the Device transport. Defaults to the type of the
+    backed-up volume."""
     availability_zone: CinderName | None = None
     """Availability zone of the scratch volumes. Defaults to the zone of the volume."""
     every: Annotated[int, Field(ge=1, le=1_000_000)] | None = None
     """Deprecated: use interval, which this overrides. Number of runs from one drilled backup of a volume to the next."""
     successful_history_limit: Annotated[int, Field(ge=1, le=100)] | None = None
-    """Deprecated: without it the last drill of each volume is kept. Number of passed drills to keep of each volume."""
+    """Deprecated: remove it to keep the last drill of each volume. Number of passed drills to keep per volume."""
     failed_history_limit: HistoryLimit | None = None
-    """Deprecated: without it the last drill of each volume is kept. Number of drills that could not run to keep of each
-    volume; 3 if every is set."""
+    """Deprecated: remove it to keep the last drill of each volume. Number of drills that could not run to keep per
+    volume. Defaults to 3 if `every` is set."""
 
     def to_history(self) -> DrillHistory:
         passed, failed = (0, 0) if self.every is None else (1, 3)
@@ -453,35 +461,35 @@ class PolicyRepeat(ApiModel):
     """How failed backups are repeated before the next run."""
 
     limit: Annotated[int, Field(ge=0, le=6)] = 3
-    """Maximum number of repeats after each run; 0 for none. Each runs the hooks again."""
+    """Maximum number of retries after each run. The value 0 disables retries. Each retry runs the hooks again."""
     delay: Duration = "10m"
-    """Wait between a failure and the first repeat. Each further wait is four times as long."""
+    """Delay between a failure and the first retry. Each further delay is four times as long as the previous one."""
 
 
 class PolicyRestore(ApiModel):
-    """How a new PersistentVolumeClaim is filled whose dataSourceRef names this policy."""
+    """How to populate a new PVC whose dataSourceRef names this policy."""
 
     bank_ref: ObjectRef | None = None
     """The BackupBank to read from. Defaults to that of the template."""
     site: SiteName | None = None
-    """Only backups that this site wrote. Defaults to any site."""
+    """Selects only backups that this site wrote. Defaults to any site."""
     as_of: Time | None = None
-    """The snapshot must not be later than this. Defaults to the present time."""
+    """Selects the newest backup whose snapshot was taken at or before this time. Defaults to the current time."""
     mappings: Mappings | None = None
     """Volume types and zones to use instead of those of the backed-up volume."""
     empty_if_none: EmptyIfNone | None = None
-    """Gives a claim an empty volume if the bank has no backup of it. Without it such a claim stays Pending."""
+    """Gives a PVC an empty volume if the bank has no backup of it. If unset, such a PVC stays Pending."""
 
 
 class VolumeBackupPolicySpec(ApiModel):
-    """When to back up which volumes, how, and which backups to keep. Every field can be changed at any time."""
+    """The schedule, volumes, backup settings and retention rules. Every field can be changed at any time."""
 
     rules = (exactly_one("selector", "group"),)
 
     schedule: Annotated[str, Field(min_length=1, max_length=128)]
-    """Schedule in the five fields of cron: minute, hour, day of month, month, day of week; or @hourly, @daily, @weekly,
-    @monthly, @yearly. docs/policies.md explains daylight saving time. A run skips a volume whose earlier backup is still
-    running."""
+    """Cron schedule with five fields (minute, hour, day of month, month, day of week), or one of @hourly, @daily,
+    @weekly, @monthly and @yearly. A run skips a volume whose previous backup is still running. For daylight saving
+    time, see docs/reference/policies.md."""
     time_zone: Annotated[str, Field(min_length=1, max_length=64)] = "Etc/UTC"
     """Time zone of schedule and retention, for example Europe/Paris."""
     jitter: Duration | None = None
@@ -489,33 +497,35 @@ class VolumeBackupPolicySpec(ApiModel):
     each of them, so that many policies do not start at once."""
     starting_deadline: Duration | None = None
     """How late a run may start, for example after an outage of the operator or the cloud. A later run is skipped and
-    counts as missed. Unset: there is no limit."""
+    counts as missed. If unset, there is no deadline."""
     suspend: bool = False
-    """Stops scheduled runs; they are not made up for later. A trigger still starts a run."""
+    """Suspends scheduled runs. Skipped runs are not started later. A trigger still starts a run."""
     trigger: Annotated[str, Field(max_length=256)] | None = None
     """Change it to any new text to start a run now. Once the VolumeBackups of that run are created, status.lastTrigger
     has the same text (condition BackupsMade reports any that were rejected). If no volume is selected, the trigger
     waits."""
     selector: VolumeSelector | None = None
-    """Selects volumes of the project. A run takes their snapshots close together, before any data moves. It is
-    required, unless the deprecated group is set."""
+    """Selects the volumes to back up. A volume is selected if it matches any of the fields and does not match exclude.
+    A run takes the snapshots close together, before it transfers any data. This field is required, unless the
+    deprecated field group is set."""
     max_volumes: Annotated[int, Field(ge=1, le=10_000)] = 1000
     """Maximum number of volumes to back up, as a protection against a selector that matches far too many. Volumes that
-    already have backups of this policy come first, then the others by id. Condition Ready says how many are left out.
-    """
+    already have backups of this policy come first, then the others by ID. Condition Ready says how many are left
+    out."""
     template: Template
     """Template for the VolumeBackups of this policy."""
     retention: Retention = Retention()
-    """Which backups are kept. Unset: all good ones, and the newest 3 failed ones of each volume."""
+    """Retention rules, which apply to each volume separately. A good backup is kept if any keep rule matches it, or if
+    there are no keep rules. If unset, all good backups and the newest 3 failed backups of each volume are kept."""
     repeat: PolicyRepeat | None = None
-    """How failed backups are repeated. Unset: three times, after 10, 40 and 160 minutes. The volumes of a server, or all
-    if there are hooks, are repeated together."""
+    """How failed backups are retried before the next run. By default they are retried three times, after 10, 40 and 160
+    minutes. The volumes of a server are retried together. If the policy has hooks, all volumes are."""
     drill: PolicyDrill | None = None
-    """Restore drills: regularly, a backup of each volume is restored into a scratch volume, compared and deleted there.
-    See docs/verification.md."""
+    """Schedules drills (restore tests). A drill restores a backup of each volume into a scratch volume, compares it
+    with the backup, and deletes the scratch volume. See docs/verification.md."""
     restore: PolicyRestore | None = None
-    """How a new PersistentVolumeClaim is filled whose dataSourceRef names this policy. Unset: from the newest backup of
-    a claim with its namespace and name, of any site. See docs/kubernetes-volumes.md."""
+    """How to populate a new PVC whose dataSourceRef names this policy. By default it is populated from the newest
+    backup of a PVC with the same namespace and name, from any site. See docs/restore-pvc.md."""
     rpo: Duration | None = None
     """Recovery point objective: the maximum age of the newest good backup of each volume, made by this policy.
     Condition RPOMet says whether it is met, also during an outage of the cloud."""
@@ -524,9 +534,9 @@ class VolumeBackupPolicySpec(ApiModel):
     verify: PolicyVerify | None = None
     """Deprecated: use spec.maintenance.check of the BackupBank. BankChecks of the template's banks, on a schedule."""
     concurrency_policy: Concurrency | None = None
-    """Deprecated: without it a run skips a volume whose earlier backup is still running, as with Forbid. Allow creates
-    another backup, and Replace also cancels the earlier one; both skip a volume with 10 running backups. It has no
-    effect with group."""
+    """Deprecated: remove it to get the behavior of Forbid, which skips a volume whose previous backup is still running.
+    Allow creates another backup, and Replace also cancels the previous one. Both skip a volume with 10 running backups.
+    The field has no effect with group."""
 
     @property
     def volumes(self) -> VolumeSelector:
@@ -561,7 +571,7 @@ VOLUME_BACKUP_POLICY = Resource(
     plural="volumebackuppolicies",
     short_name="vbp",
     description="VolumeBackupPolicy creates VolumeBackups of the selected volumes on a schedule, and"
-    " deletes old ones. Deleting it deletes no backup.",
+    " deletes old ones. Deleting the policy does not delete its backups.",
     spec=VolumeBackupPolicySpec,
     status=VolumeBackupPolicyStatus,
     status_default={"conditions": WAITING},
@@ -575,7 +585,7 @@ VOLUME_BACKUP_POLICY = Resource(
         Column("Covered", ".status.volumesCovered", "Selected volumes with a good backup", type="integer"),
         Column("Last-Success", ".status.lastSuccessTime", "When the last good backup was completed", type="date"),
         AGE,
-        Column("Drilled", condition_path("Drilled"), "True if the last drills got every byte back", wide=True),
+        Column("Drilled", condition_path("Drilled"), "True if the last drills restored identical data", wide=True),
         Column("Next-Run", ".status.nextRunTime", "Next scheduled run", wide=True),
         Column("Missed", ".status.missedRuns", "Number of missed runs", type="integer", wide=True),
         MESSAGE,

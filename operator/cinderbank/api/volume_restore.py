@@ -56,7 +56,7 @@ class Warned(ApiModel):
     """A warning. It does not stop the restore."""
 
     reason: Word
-    """One stable CamelCase word, for example VolumeTypeSubstituted."""
+    """Stable, machine-readable reason, for example VolumeTypeSubstituted."""
     message: Text
     """What the warning is about, and what to do."""
 
@@ -77,29 +77,31 @@ class Selector(ApiModel):
     )
 
     volume_id: VolumeUUID | None = None
-    """Id of the volume at the site that wrote the backup."""
+    """ID of the volume at the site that wrote the backup."""
     volume_name: Name | None = None
-    """Name that the volume had in its newest backup not later than asOf. The name is followed to a restored volume
-    that has replaced it. If other volumes match, too, the restore fails."""
+    """Name that the volume had in its newest backup at or before asOf. If a restored volume has replaced that volume,
+    the name refers to the replacement. The restore fails if other volumes also match."""
     backup_name: Name | None = None
     """spec.backupName of the VolumeBackup."""
     site: SiteName | None = None
     """Site that wrote the backup. Defaults to any site."""
     tags: Annotated[Tags, Field(max_length=32)] = Field(default_factory=dict)
     """Tags that the backup must have. It may have others. The tags cinderbank.io/pvc-namespace and
-    cinderbank.io/pvc-name together find every backup of that claim, also across restores."""
+    cinderbank.io/pvc-name together find every backup of that PVC, also across restores."""
     as_of: Time | None = None
-    """The snapshot must not be later than this, for example 2026-11-22T12:00:00Z. Defaults to the present time."""
+    """Selects the newest backup whose snapshot was taken at or before this time, for example 2026-11-22T12:00:00Z.
+    Defaults to the current time."""
     require_verified: bool = False
-    """Only select a backup whose index is valid and whose chunks all exist, which is checked first. By default only
-    backups that a check found damaged are excluded."""
+    """If true, a backup is selected only after a check that its index is valid and all its chunks exist. By default,
+    only backups that are already known to be damaged are excluded."""
 
 
 class EmptyIfNone(ApiModel):
-    """Gives the claim an empty volume if it is proven that the bank has no backup of it, from any site or time."""
+    """Gives the PVC an empty volume if it is proven that the bank has no backup of it, from any site or time."""
 
     bank_id: Annotated[str, Field(min_length=1, max_length=64)]
-    """status.bankID of the BackupBank. A wrong bucket or prefix has no backups either, so no other bank proves it."""
+    """The expected status.bankID of the BackupBank. It prevents a wrong bucket or prefix, which has no backups either,
+    from resulting in an empty volume."""
 
 
 class BankSource(ApiModel):
@@ -117,17 +119,18 @@ class BankSource(ApiModel):
     bank_ref: ObjectRef
     """The BackupBank to read from. It may be ReadOnly."""
     backup_id: BackupULID | None = None
-    """Id of the backup: 26 letters and digits, as in status.backupID of its VolumeBackup."""
+    """ID of the backup: 26 letters and digits, as in status.backupID of its VolumeBackup."""
     site: SiteName | None = None
-    """Site that wrote the backup. Needed only if several sites have a backup with this id."""
+    """Site that wrote the backup. Needed only if several sites have a backup with this ID."""
     selector: Selector | None = None
-    """Criteria for the backup, instead of its id. They are evaluated once; status.resolved shows the result."""
+    """Selects the newest backup that matches all of these criteria, as an alternative to backupID. The selector is
+    evaluated once, and status.resolved shows the result."""
     warnings: Warnings | None = None
-    """With backupID: the warnings of the plan that chose this backup. `cinderbank restore` sets them, and
-    status.resolved repeats them. They change nothing else."""
+    """Warnings of the restore plan that chose backupID. `cinderbank restore` sets them, and the operator copies them to
+    status.resolved. They have no other effect."""
     empty_if_none: EmptyIfNone | None = None
-    """Creates an empty volume if the bank has no backup of the target claim. It needs a claim that exists, and the mode
-    Reserve. Without it the restore fails if no backup matches."""
+    """Creates an empty volume if the bank has no backup of the target PVC from any site or time. It requires an
+    existing PVC and the mode Reserve. If unset, the restore fails when no backup matches."""
 
     def to_domain(self) -> Named:
         return Named(BackupId(self.backup_id or ""), self.bank_ref.name, self.site)
@@ -141,23 +144,26 @@ class RestoreSource(ApiModel):
     backup_ref: ObjectRef | None = None
     """A VolumeBackup in this namespace. The backup is read from the bank in its bankRef."""
     bank: BankSource | None = None
-    """A backup in a bank, by its id or by criteria. It needs no VolumeBackup."""
+    """A backup in a bank, by its ID or by criteria. It needs no VolumeBackup."""
     recovery_point_ref: ObjectRef | None = None
-    """A RecoveryPoint in this namespace. The catalogue of a BackupBank creates them."""
+    """A RecoveryPoint in this namespace. The catalog of a BackupBank creates them."""
     undo_ref: ObjectRef | None = None
-    """A Completed VolumeRestore in this namespace that has replaced the volume of the target claim. The claim gets the
-    kept volume back; no backup is read. It needs the mode Replace."""
+    """Undoes a rollback. It names a Completed VolumeRestore in this namespace that replaced the volume of the target
+    PVC. The PVC gets its retained volume back, and no backup is read. It requires the mode Replace."""
 
 
 Why = Literal["Requested", "Mapped", "SameName", "Default", "Claim"]
-_WHY = " Requested in spec.target, Mapped by spec.mappings, SameName as before, what the Claim needs, or the cloud's Default."
+_WHY = (
+    " The value is Requested (set in spec.target), Mapped (by spec.mappings), SameName (as for the backed-up volume),"
+    " Claim (required by the PVC) or Default (chosen by the cloud)."
+)
 
 
 class Resolved(ApiModel):
     """The backup that spec.source names. It is determined once."""
 
     backup_id: BackupULID
-    """Id of the backup."""
+    """ID of the backup."""
     bank_name: ObjectName = Field(alias="bank")
     """The BackupBank that the backup is read from."""
     site: SiteName
@@ -165,11 +171,11 @@ class Resolved(ApiModel):
     snapshot_at: Time = Field(alias="snapshotTime")
     """Time of the snapshot."""
     reason: Word
-    """NewestThatFits if a selector was used, otherwise Named."""
+    """How the backup was chosen: NewestThatFits if a selector was used, and otherwise Named."""
     message: Text = ""
-    """What was searched."""
+    """Human-readable description of the search."""
     warnings: Warnings = ()
-    """Newer backups that were passed over, each with its reason, and other volumes that may have been meant."""
+    """Warnings about newer backups that were skipped, and about other volumes that you may have meant."""
 
 
 class Placement(ApiModel):
@@ -177,10 +183,10 @@ class Placement(ApiModel):
 
     volume_type: Word | None = None
     """Requested volume type."""
-    volume_type_why: Why = Field(description="Why this type." + _WHY)
+    volume_type_why: Why = Field(description="Why this volume type was chosen." + _WHY)
     availability_zone: Word | None = None
     """Requested availability zone."""
-    availability_zone_why: Why = Field(description="Why this zone." + _WHY)
+    availability_zone_why: Why = Field(description="Why this availability zone was chosen." + _WHY)
     warnings: Warnings = ()
     """Set if type or zone differ from those of the backed-up volume."""
 
@@ -189,9 +195,9 @@ class Quota(ApiModel):
     """Quota that the project has left. Unset values are unlimited or unknown."""
 
     volumes: Count | None = None
-    """Number of volumes."""
+    """Number of volumes that the project can still create."""
     gib: Count | None = Field(alias="volumeGiB", default=None)
-    """GiB of volumes."""
+    """Remaining volume capacity in GiB."""
 
 
 class Chunks(ApiModel):
@@ -213,11 +219,11 @@ class Plan(ApiModel):
     size_gib: Count
     """Size of the new volume in GiB."""
     bytes_to_move: Count
-    """Bytes to transfer from the bank: only used data, or everything with Raw."""
+    """Bytes to transfer from the bank. This is only the used data, or the whole volume with the transport Raw."""
     quota_left: Quota | None = None
     """Quota that the project has left. Unset if the cloud does not report it."""
     chunks: Chunks
-    """Whether the data of the backup exists."""
+    """Result of checking that the chunks of the backup exist. Their data is not read."""
     warnings: Warnings = ()
     """What would make the restore fail or change its result."""
     run: Annotated[str, Field(max_length=128)] | None = None
@@ -225,7 +231,7 @@ class Plan(ApiModel):
     backup_id: BackupULID | None = None
     """Deprecated: use status.backupID."""
     transport: Literal["Raw", "Qcow2"] | None = None
-    """Deprecated: use status.transport. Unset with a device."""
+    """Deprecated: use status.transport. Unset with the Device transport."""
     volume_type: Word | None = None
     """Deprecated: use status.placement.volumeType."""
     availability_zone: Word | None = None
@@ -256,7 +262,7 @@ class Ranges(ApiModel):
     count: Annotated[int, Field(ge=1)]
     """Number of ranges."""
     lost_bytes: Count = Field(alias="bytes")
-    """Bytes in all ranges."""
+    """Total size of the ranges in bytes."""
     ranges: Annotated[tuple[ByteRange, ...], Field(max_length=MAX_LOST_RANGES)]
     """The first and last byte of the first 100 ranges, for example 4194304-8388607."""
 
@@ -267,7 +273,7 @@ class LostRanges(ApiModel):
     count: Annotated[int, Field(ge=1)]
     """Number of ranges."""
     total_bytes: Count | None = Field(alias="bytes", default=None)
-    """Bytes in all ranges."""
+    """Total size of the ranges in bytes."""
     lost_bytes: Count | None = None
     """Deprecated: use bytes."""
     ranges: Annotated[tuple[StoredByteRange, ...], Field(max_length=MAX_LOST_RANGES)]
@@ -283,33 +289,36 @@ class LostRanges(ApiModel):
 
 
 class SwapStatus(ApiModel):
-    """How far the claim is on its way to the new volume."""
+    """Progress of binding the PVC to the new volume."""
 
     stage: SwapStage
-    """Reserved: the new volume is whole, and waits for the claim. Only with the mode Replace follow Committed (so are all
-    of the set, and the checks have passed), Closed (no new Pod can use the old claim) and Stopped (none uses it)."""
+    """Current stage. Reserved means that the new volume is fully restored and waits for the PVC. The other stages occur
+    only with the mode Replace. Committed means that all volumes of the set are restored and the checks have passed.
+    Closed means that no new Pod can use the old PVC. Stopped means that no Pod uses it."""
     at: Time = Field(alias="time")
     """When this stage began."""
     old_volume: Annotated[str, Field(max_length=253)] = ""
-    """The PersistentVolume that the claim had. It is kept, with the reclaim policy Retain."""
+    """The previous PersistentVolume of the PVC. It is kept with the reclaim policy Retain."""
     old_volume_id: Annotated[str, Field(max_length=64)] = ""
-    """Id of its volume in Cinder."""
+    """Cinder ID of the previous volume."""
     claim_uid: Annotated[str, Field(max_length=64)] = Field(alias="claimUID", default="")
-    """Uid of the old claim."""
+    """UID of the old PVC."""
     claim_fields: Annotated[str, Field(max_length=MOST_FIELDS_CHARACTERS)] = ""
-    """Owners, size and data source of the old claim, as JSON. The new claim gets them."""
+    """Owners, size and data source of the old PVC, as JSON. The new PVC gets them."""
     stateful_set: Annotated[str, Field(max_length=253)] = ""
-    """The StatefulSet whose Pod used the old claim, until it was told that the new claim is bound."""
+    """The StatefulSet whose Pod used the old PVC. It is cleared once the StatefulSet has been notified that the new PVC
+    is bound."""
     restarts_pods: bool = False
     """True if a Pod used the old PVC, and its controller is expected to create it again."""
     decision: Decision | None = None
-    """Bound: the PVC has the new volume, and waits for its set. Confirmed: the set keeps its new volumes, and cannot be
-    canceled. Withdrawing and Withdrawn: the set makes sure that no Pod has started on a new volume. Reverting: none has,
-    and the PVC gets its old volume back."""
+    """Whether the rollback is kept or reverted. Bound means that the PVC has the new volume and waits for the rest of
+    its set. Confirmed means that the set keeps its new volumes and cannot be canceled. In Withdrawing and Withdrawn,
+    the operator makes sure that no Pod has started on a new volume. Reverting means that no Pod has, and the PVC gets
+    its old volume back."""
     cause: Annotated[str, Field(max_length=MOST_CAUSE_CHARACTERS)] = ""
-    """Why the swap began to withdraw."""
+    """Why the operator began to revert the rollback."""
     changed_at: Time | None = Field(alias="lastProgressTime", default=None)
-    """When the swap last made progress."""
+    """When the replacement of the volume last made progress."""
 
 
 class VolumeRestoreStatus(RunStatus):
@@ -318,29 +327,29 @@ class VolumeRestoreStatus(RunStatus):
     memory = RestoreMemory
 
     created_volume_id: CloudID | None = Field(alias="volumeID", default=None)
-    """Id of the new volume in Cinder. Use the volume only once the phase is Completed."""
+    """ID of the new volume in Cinder. Use the volume only once the phase is Completed."""
     image_proven: CloudID | None = None
-    """Id of the temporary image that was verified to contain the backup's data."""
+    """ID of the temporary image that was verified to contain the backup's data."""
     required_encryption: Word | None = None
-    """How the new volume must be encrypted, if the backup has the plain text of an encrypted volume."""
+    """How the new volume must be encrypted, if the backup has the plaintext of an encrypted volume."""
     lost: LostRanges | None = None
-    """Data that is missing in the bank and was replaced by zeros. Only with spec.salvage."""
+    """Ranges that are missing from the bank and were replaced by zeros. Set only with spec.salvage."""
     resolved: Resolved | None = None
     """The backup that spec.source names. It is determined once, before anything is created."""
     placement: Placement | None = None
     """Volume type and availability zone of the new volume, and why they were chosen."""
     plan: Plan | None = None
-    """What a restore would do. Only with spec.dryRun."""
+    """What the restore would do. Set only with spec.dryRun."""
     different: Ranges | None = None
     """Where the scratch volume of a drill differs from the backup, in whole chunks."""
     swap: SwapStatus | None = None
-    """How far the claim is on its way to the new volume. Only with the modes Reserve and Replace."""
+    """Progress of binding the PVC to the new volume. Set only with the modes Reserve and Replace."""
     target_gib: Count | None = Field(alias="sizeGiB", default=None)
-    """Size of the new volume in GiB, if its claim needs more than spec.target.sizeGiB or the backup give."""
+    """Size of the new volume in GiB, if its PVC requires more than spec.target.sizeGiB or the size of the backup."""
     is_empty: bool | None = Field(alias="empty", default=None)
-    """True if the bank has no backup of the claim, so that it gets an empty volume, as emptyIfNone asks."""
+    """True if the PVC gets an empty volume, because emptyIfNone is set and the bank has no backup of it."""
     drill: DrillStatus | None = None
-    """Deprecated: use status.transport, status.different and condition Verified. Unset with a device."""
+    """Deprecated: use status.transport, status.different and condition Verified. Unset with the Device transport."""
     manifest_digest: Annotated[str, Field(max_length=128, pattern="^[a-z0-9]+:[0-9a-f]+$")] | None = None
     """Deprecated: use status.manifestDigest of the VolumeBackup. Never set."""
 
@@ -392,47 +401,53 @@ _REPLACES = "(has(self.mode) && self.mode == 'Replace')"
 
 
 class ClaimTarget(ApiModel):
-    """The PersistentVolumeClaim that gets the new volume. Unset fields default to those of the backed-up claim."""
+    """The PersistentVolumeClaim that gets the new volume. Unset fields default to those of the backed-up PVC."""
 
     rules = (
         rule(
             f"{_REPLACES} == has(self.oldVolume)",
-            "the mode Replace, and no other, needs oldVolume: the column VOLUME of `kubectl get pvc`",
+            "the mode Replace needs oldVolume, and other modes forbid it; see the VOLUME column of `kubectl get pvc`",
         ),
         rule(f"{_REPLACES} || !has(self.set)", "set needs the mode Replace"),
     )
 
     name: ObjectName
-    """Name of the PersistentVolumeClaim in this namespace. It is created if it does not exist. An existing claim is
-    used if it is not bound yet and its fields match."""
+    """Name of the PersistentVolumeClaim in this namespace. It is created if it does not exist. An existing PVC is used
+    if it is not bound yet and its fields match."""
     storage_class: StorageClassName | None = Field(alias="storageClassName", default=None)
-    """StorageClass of the claim and its PersistentVolume; empty for none. The class provisions nothing here. Defaults
-    to the class of the existing claim, then of the backed-up claim, then to none."""
+    """StorageClass of the PVC and its PersistentVolume, or an empty string for none. The class is not used to provision
+    the volume. Defaults to the class of the existing PVC, then to that of the backed-up PVC, then to none."""
     access_modes: AccessModes = ()
-    """Access modes of the claim. Defaults like storageClassName, and finally to ReadWriteOnce."""
+    """Access modes of the PVC. Defaults to those of the existing PVC, then to those of the backed-up PVC, then to
+    ReadWriteOnce."""
     volume_mode: VolumeMode | None = None
-    """Filesystem or Block. Defaults like storageClassName, and finally to Filesystem."""
+    """Volume mode of the PVC: Filesystem or Block. Defaults to that of the existing PVC, then to that of the backed-up
+    PVC, then to Filesystem."""
     fs_type: FileSystem | None = None
-    """File system in the volume, for example xfs. The driver mounts the volume with this type. Defaults to that of the
-    backed-up claim, then to the driver's default. If the driver does not recognise the volume's content, it formats the
-    volume at the first mount: for raw data set volumeMode to Block."""
+    """File system type with which the CSI driver mounts the volume, for example xfs. Defaults to that of the backed-up
+    PVC, then to the driver's default. If the driver does not recognize the content of the volume, it formats the volume
+    at the first mount, so set volumeMode to Block for raw data."""
     reclaim_policy: ReclaimPolicy = ReclaimPolicy.RETAIN
-    """What happens to the Cinder volume when the claim is deleted: Retain keeps it, Delete deletes it. Inherit takes the
+    """What happens to the Cinder volume when the PVC is deleted: Retain keeps it, Delete deletes it. Inherit takes the
     policy of the replaced volume, else that of the StorageClass, else Retain."""
     mode: ClaimMode | None = None
-    """Create (the default) creates the claim. Reserve only reserves the volume for a claim of this name, and waits until
-    one is bound to it. Replace restores while the claim is in use, then deletes the claim and its Pods, and creates the
-    claim again; the old volume is kept. See docs/rollback.md."""
+    """How the PVC gets the volume. Create (the default) creates the PVC. Reserve reserves the volume for a PVC with
+    this name, and waits until one is bound to it. Replace performs an in-place restore (rollback): it restores while
+    the PVC is in use, deletes the PVC and its Pods, and recreates the PVC. The old volume is retained. See
+    docs/rollback.md."""
     old_volume: Annotated[str, Field(max_length=253)] | None = None
-    """With Replace: the PersistentVolume that the claim has now; empty if it has none. The restore fails if it has
-    another, so a manifest that is applied again replaces nothing."""
+    """The current PersistentVolume of the PVC, or an empty string if it has none. The mode Replace requires it. The
+    restore fails if the PVC has a different volume, so applying the same manifest again replaces nothing."""
     set: RestoreSet | None = None
-    """With Replace: the restores whose claims are swapped together."""
+    """Groups VolumeRestores with the mode Replace. Their PVCs switch to the new volumes in a single restart, after all
+    volumes are restored. If one restore fails, all of them fail."""
 
     def to_request(self, mappings: Mappings) -> ClaimRequest:
         """Raises InvalidSpec."""
         if (self.mode is ClaimMode.REPLACE) != (self.old_volume is not None):
-            raise InvalidSpec("spec.target.persistentVolumeClaim: the mode Replace, and no other, needs oldVolume")
+            raise InvalidSpec(
+                "spec.target.persistentVolumeClaim: the mode Replace needs oldVolume, and other modes forbid it"
+            )
         if wrong := [each for each in (mappings.storage_class or {}).values() if not is_object_name(each)]:
             raise InvalidSpec(f"spec.mappings.storageClass: {wrong[0]!r} is not the name of a StorageClass")
         given = {**self.model_dump(exclude_none=True), "storage_classes": mappings.storage_class or {}}
@@ -452,7 +467,7 @@ class RestoreTarget(ApiModel):
     volume's type, then to the type with the same name, then to the cloud's default type, with a warning in
     status.placement.warnings."""
     availability_zone: Name | None = None
-    """Availability zone at this site, for example nova. Defaults like volumeType."""
+    """Availability zone at this site, for example nova. The default is chosen in the same way as for volumeType."""
     size_gib: Annotated[int, Field(ge=1, le=1 << 24)] | None = None
     """Size of the new volume in GiB. It must not be smaller than the backed-up volume, whose size is the default."""
     metadata: Annotated[
@@ -464,8 +479,8 @@ class RestoreTarget(ApiModel):
     bootable: bool | None = None
     """True if a server can boot from the volume. Defaults to the value of the backed-up volume."""
     persistent_volume_claim: ClaimTarget | None = None
-    """A PersistentVolumeClaim in this namespace that gets the new volume, through a PersistentVolume of the Cinder CSI
-    driver. See docs/kubernetes-volumes.md."""
+    """A PersistentVolumeClaim (PVC) in this namespace that gets the new volume, through a PersistentVolume of the
+    Cinder CSI driver. See docs/restore-pvc.md."""
 
 
 Mapping = Annotated[
@@ -479,11 +494,11 @@ class Mappings(ApiModel):
     """Volume types and availability zones of the site that wrote the backup, with their names at this site."""
 
     volume_type: Mapping = Field(default_factory=dict)
-    """Old volume type to new one, for example ssd: nvme."""
+    """Maps original volume types to those of this site, for example ssd: nvme."""
     availability_zone: Mapping = Field(default_factory=dict)
-    """Old availability zone to new one, for example az1: nova."""
+    """Maps original availability zones to those of this site, for example az1: nova."""
     storage_class: Mapping | None = None
-    """Old StorageClass of the claim to new one, for example fast: premium."""
+    """Maps original StorageClasses to those of this cluster, for example fast: premium."""
 
 
 _ANEW = "create a new VolumeRestore instead"
@@ -531,30 +546,31 @@ class VolumeRestoreSpec(ApiModel):
     cloud_credentials_ref: CloudCredentialsRef
     """Credentials for the OpenStack project that gets the new volume."""
     target: RestoreTarget = Field(default_factory=RestoreTarget)
-    """Properties of the new volume."""
+    """Properties of the new volume. Unset fields default to those of the backed-up volume."""
     mappings: Mappings = Field(default_factory=Mappings)
-    """Names to use instead of those of the backed-up volume. spec.target takes precedence."""
+    """Maps volume types, availability zones and StorageClasses of the original site to those of this site. spec.target
+    takes precedence."""
     dry_run: bool = False
-    """Create nothing. Check everything, write a plan into status.plan, and end as Completed with the reason DryRun, or
-    as Failed with the reason that the restore would fail with."""
+    """If true, the operator runs all checks and writes status.plan, but creates nothing. The object ends as Completed
+    with the reason DryRun, or as Failed with the reason that the real restore would fail with."""
     drill: bool = False
-    """Run a restore drill: restore into a scratch volume, read it back, compare it with the backup byte by byte, and
-    delete it. The condition Verified shows the result. In spec.target only volumeType and availabilityZone may be set.
-    See docs/verification.md."""
+    """If true, the restore is a drill (restore test). The operator restores into a scratch volume, compares it with the
+    backup byte by byte, and deletes it. The condition Verified shows the result. In spec.target, only volumeType and
+    availabilityZone may be set. See docs/verification.md."""
     on_delete: OnDelete = OnDelete.DETACH
     """What happens to the restored volume when this object is deleted: Detach keeps it, Delete deletes it. Can be
     changed at any time."""
     transport: Literal["Auto", "Device", "Glance", "Raw", "Qcow2"] = "Auto"
-    """How the volume is written. Device attaches it to a Job. Raw and Qcow2 create it from a Glance image of that format;
-    Qcow2 has only used data. Glance chooses between these two. Auto uses Device, unless that is impossible;
-    status.noDevice then says why. A backup whose content looks like a disk image (other than LUKS)
-    needs Device, or Qcow2 and a back end such as Ceph: docs/transport.md."""
+    """How the volume is written. Device attaches it to a Job. Raw and Qcow2 create it from a Glance image of that
+    format, and a Qcow2 image contains only used data. Glance chooses between Raw and Qcow2. Auto uses Device if
+    possible and otherwise Glance, with the reason in status.noDevice. A backup whose content looks like a disk image
+    (other than LUKS) requires Device, or Qcow2 with a storage backend such as Ceph. See docs/transport.md."""
     salvage: bool = False
-    """Restore as much as possible of a damaged backup: missing data is replaced by zeros, and status.lost lists it. By
-    default the restore of a damaged backup fails, and no volume is created."""
+    """If true, a damaged backup is restored as far as possible. Missing data is replaced by zeros and listed in
+    status.lost. By default the restore of a damaged backup fails, and no volume is created."""
     cancel: CancelSwitch = False
     timeouts: Timeouts = Timeouts()
-    """Time limits of the steps."""
+    """Timeouts of the individual steps, for example 90s, 15m or 1h30m."""
     retry_limit: RetryLimit = 3
 
     def to_request(self, backup_id: BackupId, bank_name: str) -> RestoreRequest:
@@ -605,8 +621,8 @@ VOLUME_RESTORE = Resource(
         Column("Progress", ".status.progress.summary", "Percent, speed and remaining time"),
         Column("Restored-Volume", ".status.volumeID", "The new volume in Cinder"),
         Column("Target", ".spec.target.name", "Requested name of the new volume"),
-        Column("Verified", condition_path("Verified"), "Result of a drill: True if all bytes are those of the backup"),
-        Column("Claim", ".status.persistentVolumeClaim.name", "The claim that gets the new volume", wide=True),
+        Column("Verified", condition_path("Verified"), "Result of a drill: True if the data matches the backup"),
+        Column("Claim", ".status.persistentVolumeClaim.name", "The PVC that gets the new volume", wide=True),
         Column("Snapshot-Time", ".status.snapshotTime", "Time of the snapshot", type="date"),
         AGE,
         Column("Transport", ".status.transport", "Device, Raw or Qcow2", wide=True),

@@ -56,7 +56,9 @@ class Appliance(Generic[K, V]):
                 self._fail(backup, error)
             except Exception as error:  # the rest of the page must go on
                 log.exception("the files of a backup cannot be opened")
-                self._fail(backup, BrokenInvariant(f"{type(error).__name__}; see the terminal that runs `cinderbank ui`"))
+                self._fail(
+                    backup, BrokenInvariant(f"{type(error).__name__}; see the terminal that runs `cinderbank ui`")
+                )
 
     def stop(self) -> None:
         with self._changed:

@@ -67,7 +67,9 @@ class Retry(_OfObject):
                 require_still_free(cluster, repeats.claims, bodies[0])
             return started([create_once(cluster, each) for each in bodies])
 
-        return Plan(lines, f"A new {self.what} with the same spec starts. The old object is kept.", start, repeats.notes)
+        return Plan(
+            lines, f"A new {self.what} with the same spec starts. The old object is kept.", start, repeats.notes
+        )
 
 
 class Cancel(_OfObject):
