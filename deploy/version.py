@@ -16,12 +16,15 @@ ROOT = Path(__file__).resolve().parents[1]
 NUMBER = r"\d+\.\d+\.\d+(?:-[\w.]+)?"
 COPIES = {
     "Dockerfile": ["ARG VERSION="],
+    "README.md": ["$IMAGE:"],
     "deploy/chart/Chart.yaml": ["\nversion: ", "\nappVersion: "],
     "deploy/gitops/flux/flux.yaml": ["tag: v"],
+    "docs/disaster-recovery.md": ["newTag: "],
     "docs/files.md": ["/cinderbank-files:"],
     "docs/getting-started.md": ["$IMAGE:", "newTag: "],
     "docs/gitops.md": ["?ref=v"],
     "docs/tutorial.md": ["$IMAGE:"],
+    "docs/upgrade.md": ["$IMAGE:", "newTag: "],
 }
 """The texts after which each file has the version."""
 

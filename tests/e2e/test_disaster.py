@@ -16,7 +16,7 @@ import pytest
 
 from tests.e2e.conftest import Running, Scene
 from tests.stage.cloud import Content
-from tests.stage.docs import bank_variables, blocks, prepared, shell
+from tests.stage.docs import bank_variables, blocks, cli_program, prepared, shell
 from tests.stage.operator_process import ROOT
 from tests.stage.site import Stage, backup
 
@@ -69,20 +69,17 @@ def test_the_runbook_as_written(stage: Stage, b: Running, scene: Scene, lost: Lo
     there = b.site.namespace("recovered")
     there.run("delete", "namespace", "recovered", "--ignore-not-found")
     folder = prepared(tmp_path, b.site)
-    (folder / "cinderbank").write_text(
-        f'#!/bin/sh\nPYTHONPATH={ROOT}/operator exec {sys.executable} -m cinderbank "$@"\n'
-    )
-    (folder / "cinderbank").chmod(0o755)
     environment = {
         "KUBECONFIG": str(there.kubeconfig),
         **bank_variables(b.site, lost.prefix),
+        "IMAGE": "localhost/cinderbank",  # leaves the installation as the other tests expect it
         "NAMESPACE": "recovered",
         "SITE": "site-a",
     }
-    for block in blocks("docs/disaster-recovery.md"):
-        # This site had no claims. test_rebuild.py loses one that has, and test_failback.py protects B.
-        if "--claims" not in block and "--failover-from" not in block:
-            said = shell(block, folder, there.kubectl, folder / "cinderbank", **environment)
+    # This cluster has no node, and the lost site had no PVCs. test_in_cluster.py runs the other blocks.
+    install, _wait_for_pod, open_bank, _restore_pvcs, restore_volumes, _protect = blocks("docs/disaster-recovery.md")
+    for block in (install, open_bank, restore_volumes):
+        said = shell(block, folder, there.kubectl, cli_program(folder), **environment)
     restored = [each["status"] for each in json.loads(there.run("get", "vrs", "-o", "json"))["items"]]
     listed = {each["source"]["volumeID"]: each["volumeID"] for each in restored}
     assert all(each in said for each in listed.values())

@@ -4,15 +4,13 @@ from __future__ import annotations
 
 import json
 import os
-import sys
 from pathlib import Path
 
 import pytest
 
 from tests.e2e.test_pvc_lifecycle import nodes  # noqa: F401  a fixture
 from tests.e2e.test_rebuild import TABLE, serving, write
-from tests.stage.docs import bank_variables, blocks, shell
-from tests.stage.operator_process import ROOT
+from tests.stage.docs import bank_variables, blocks, cli_program, shell
 from tests.stage.person import Person
 from tests.stage.shop import Shop
 from tests.stage.site import Stage
@@ -44,9 +42,7 @@ def test_a_gets_the_last_rows_of_b_and_is_protected_again(stage: Stage, tmp_path
         first, second = (Shop(site, site.namespace(name)) for site in (a, b))
         at_a, at_b = Person(a, first.home, tmp_path / "a"), Person(b, second.home, tmp_path / "b")
         second.home.delete("bank", "main")
-        program, kubeconfig = tmp_path / "cinderbank", tmp_path / "kubeconfig"
-        program.write_text(f'#!/bin/sh\nPYTHONPATH={ROOT}/operator exec {sys.executable} -m cinderbank "$@"\n')
-        program.chmod(0o755)
+        program, kubeconfig = cli_program(tmp_path), tmp_path / "kubeconfig"
         kubeconfig.write_text(kubeconfig_of(a=at_a, b=at_b))
         variables = bank_variables(b, name) | {
             "KUBECONFIG": str(kubeconfig), "A": "a", "B": "b", "SITE_B": "site-b", "NAMESPACE": name,

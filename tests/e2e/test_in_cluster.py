@@ -13,22 +13,22 @@ import pytest
 from cinderbank.config import installed_version
 from cinderbank.jobs.job import TRANSFER as TRANSFER_JOB
 from cinderbank.kube.jobs import KIND_LABEL
+from tests.e2e.test_pvcs import bound, claim
 from tests.rig import node
 from tests.rig.helm import helm
 from tests.rig.up import up
 from tests.stage.cloud import Content, until
-from tests.stage.docs import bank_variables, blocks, prepared, shell, with_openrc
+from tests.stage.docs import bank_variables, blocks, cli_program, prepared, shell, with_openrc
 from tests.stage.gate import LIMIT_SECONDS, Gate, Hold
-from tests.stage.namespace import Object, condition
+from tests.stage.namespace import Namespace, Object, condition
 from tests.stage.operator_process import ROOT
 from tests.stage.site import OPERATOR_NAMESPACE, Site, Stage, backup, restore
 
 pytestmark = [pytest.mark.timeout(2400), pytest.mark.alone, pytest.mark.disaster, pytest.mark.nightly]
 
-PUSH, WITH_HELM, WITH_KUBECTL, READY, UNINSTALL, SECRETS, BANK, BACKUP, POLICY, RESTORE = blocks(
-    "docs/getting-started.md"
-)
-*_, README = blocks("README.md")
+PUSH, WITH_HELM, WITH_KUBECTL, READY, UNINSTALL = blocks("docs/getting-started.md")
+SECRETS, BANK, BACKUP, POLICY, RESTORE = blocks("docs/reference/installation.md")
+UPGRADE_PUSH, HELM_UPGRADE, KUBECTL_UPGRADE, UPGRADED = blocks("docs/upgrade.md")
 OPERATOR, TRANSFER = "app.kubernetes.io/component=operator", f"{KIND_LABEL}={TRANSFER_JOB.name}"
 CONTENT = Content(size_gib=1, used_mib=64, seed=31)
 STORED_BEFORE = 20
@@ -78,12 +78,18 @@ class User:
 
     def runs(self, *commands: str, **variables: str) -> None:
         variables |= {"IMAGE": self.image, "VOLUME": self.volume_id, "KUBECONFIG": str(self.own.kubeconfig)}
+        programs = (cli_program(self.folder), helm(), self.own.kubectl)
         for each in commands:
-            print(shell(each, self.folder, helm(), self.own.kubectl, OS_CLIENT_CONFIG_FILE="", **variables))
+            print(shell(each, self.folder, *programs, OS_CLIENT_CONFIG_FILE="", **variables))
 
     def pods(self, label: str) -> list[Object]:
         found = json.loads(self.system.run("get", "pods", "-l", label, "-o", "json"))["items"]
         return [pod for pod in found if "deletionTimestamp" not in pod["metadata"]]
+
+    def assert_runs_own_image(self) -> None:
+        [pod] = self.pods(OPERATOR)
+        [container] = pod["status"]["containerStatuses"]
+        assert (container["image"], container["restartCount"]) == (f"{self.image}:{installed_version()}", 0)
 
     def transfer(self) -> Object:
         """Return the metadata of the only transfer's Pod."""
@@ -106,6 +112,9 @@ class User:
         """The restore of that name gives the bytes of the volume, and nothing else is left."""
         restored = self.completed("vrs", name)["volumeID"]
         self.completed("vbk", name)
+        self.compares_volume(restored)
+
+    def compares_volume(self, restored: str) -> None:
         assert self.site.volume_sha256(restored) == self.site.volume_sha256(self.volume_id)
         assert self.site.cloud.temporaries() == []
         self.site.cloud.delete_volume(restored)
@@ -113,12 +122,28 @@ class User:
         until(lambda: not self.system.run(*left), LIMIT_SECONDS, "the end of all transfers")
 
 
+def only_name(home: Namespace, kind: str) -> str:
+    """Return the name of the only object of this kind, apart from dry runs."""
+    [name] = [each["metadata"]["name"] for each in home.items(kind) if not each["spec"].get("dryRun")]
+    return str(name)
+
+
 def test_the_readme(stage: Stage, tmp_path: Path, image: str, volume_id: str) -> None:
+    """test_installed.py runs the first two blocks, which install the CLI."""
+    push, *quick_start = blocks("README.md")[2:]
+    assert push == UPGRADE_PUSH == PUSH  # the fixture `image` has run it
     user = User(stage.site("a"), tmp_path, image, volume_id)
-    user.runs(README)
-    user.compares("db")
+    with_openrc(tmp_path)
+    user.runs("".join(quick_start), **bank_variables(user.site, user.prefix))
+    name = only_name(user.own, "vbk")
+    user.completed("vbk", name)
+    user.compares_volume(user.completed("vrs", only_name(user.own, "vrs"))["volumeID"])
+    [policy] = user.own.items("vbp")
+    assert (policy["spec"]["schedule"], policy["spec"]["retention"]["keepDaily"]) == ("0 2 * * *", 7)
+    user.runs(HELM_UPGRADE, UPGRADED)
+    user.assert_runs_own_image()
     user.runs("helm uninstall cinderbank -n cinderbank-system --wait")
-    assert user.own.get("vbk", "db") is not None
+    assert user.own.get("vbk", name) is not None
 
 
 def test_the_tutorial(stage: Stage, tmp_path: Path, image: str, volume_id: str) -> None:
@@ -146,11 +171,53 @@ def test_getting_started(stage: Stage, tmp_path: Path, image: str, volume_id: st
     user.runs(RESTORE, BACKUP_ID=user.completed("vbk", "db")["backupID"])
     user.compares("db")
     user.own.wait("vbp", "nightly", lambda o: condition(o, "Ready").get("status") == "True", seconds=LIMIT_SECONDS)
-    [pod] = user.pods(OPERATOR)
-    [container] = pod["status"]["containerStatuses"]
-    assert (container["image"], container["restartCount"]) == (f"{image}:{installed_version()}", 0)
+    user.runs(KUBECTL_UPGRADE, UPGRADED)
+    user.assert_runs_own_image()
     user.runs(UNINSTALL)
     assert user.own.get("vbk", "db") is not None
+
+
+def back_up_a_pvc(user: User, pvc: Object) -> None:
+    """Bind the PVC to the user's volume, and back it up. The namespace is named after the prefix of the bank."""
+    user.runs(f"{WITH_HELM.rstrip()} --set persistentVolumes=true", READY)
+    home = user.site.namespace(user.prefix)
+    user.site.furnish(home, prefix=user.prefix, maintenance={"suspend": True})
+    csi = {"driver": "cinder.csi.openstack.org", "volumeHandle": user.volume_id}
+    spec = {"accessModes": ["ReadWriteOnce"], "capacity": {"storage": "1Gi"}, "csi": csi}
+    home.apply({"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": "static"}, "spec": spec}, pvc)
+    name = pvc["metadata"]["name"]
+    bound(home, name)
+    home.apply(backup(name, source={"persistentVolumeClaim": {"name": name}}))
+    home.wait_phase("vbk", name, "Completed", seconds=LIMIT_SECONDS)
+
+
+def test_the_runbook(stage: Stage, tmp_path: Path, image: str, volume_id: str) -> None:
+    """An empty cluster replaces the lost one. test_disaster.py runs the block for sites without PVCs, in another cloud."""
+    *until_the_sync, _restore_volumes, protect = blocks("docs/disaster-recovery.md")
+    pvc = claim("data", storage_class="")
+    pvc["metadata"]["labels"] = {"app": "db"}
+    lost = User(stage.site("a"), tmp_path / "lost", image, volume_id)
+    back_up_a_pvc(lost, pvc)
+
+    user = User(stage.site("a"), tmp_path / "new", image, volume_id)
+    home = user.site.namespace(lost.prefix)
+    variables = bank_variables(user.site, lost.prefix) | {
+        "NAMESPACE": home.name,
+        "SITE": "site-a",
+        "SITE_B": "site-b",
+        "KEYSTONE_URL": stage.rig.site("a").auth_url,
+    }
+    user.runs(*until_the_sync, **variables)
+    user.assert_runs_own_image()
+    home.apply(pvc)
+    restored = bound(home, "data")["spec"]["csi"]["volumeHandle"]
+    done = home.wait_phase("vrs", only_name(home, "vrs"), "Completed", seconds=LIMIT_SECONDS)
+    assert done["status"]["volumeID"] == restored != volume_id
+
+    user.runs(protect, **variables)
+    done = home.wait_phase("vbk", only_name(home, "vbk"), "Completed", seconds=LIMIT_SECONDS)
+    assert done["status"]["source"]["volumeID"] == restored
+    user.compares_volume(restored)
 
 
 @pytest.fixture(scope="module")

@@ -6,14 +6,16 @@ import os
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
+from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
 
 from tests.e2e.conftest import Running
 from tests.e2e.test_pvc_lifecycle import nodes  # noqa: F401  a fixture
-from tests.e2e.test_pvcs import STORAGE_CLASS
+from tests.e2e.test_pvcs import STORAGE_CLASS, gone_from_cinder
 from tests.stage.cloud import until
+from tests.stage.docs import blocks, cli_program, shell
 from tests.stage.namespace import Namespace, Object, condition
 from tests.stage.person import Command, Person
 from tests.stage.shop import LIMIT_SECONDS, Shop, delete_with_volumes
@@ -227,3 +229,47 @@ def test_three_replicas_go_back_and_forth(stage: Stage, tmp_path: Path) -> None:
         assert shop.home.get("pvc", "files")["metadata"]["labels"]["app.kubernetes.io/version"] == "2"
         assert shop.volumes() == volumes
         assert {site.cloud.volume(each).status for each in first_volumes.values()} == {"available"}, "they are kept"
+
+
+def test_the_rollback_page_as_written(stage: Stage, tmp_path: Path) -> None:
+    preview, roll_back, undo, list_volumes, delete_retained = blocks("docs/rollback.md")
+    site, name = stage.site("a"), f"page-{os.urandom(3).hex()}"
+    with serving(site, name):
+        shop = Shop(site, site.namespace(name))
+        person = Person(site, shop.home, tmp_path / "a")
+        programs = (cli_program(tmp_path), shop.home.kubectl)
+
+        def follow(block: str, **variables: str) -> str:
+            said = shell(
+                f"exec 2>&1\n{block}", person.folder, *programs, KUBECONFIG=str(person.kubeconfig), **variables
+            )
+            print(block, said)
+            shop.wait_until_up()
+            return said
+
+        shop.helm("install")
+        shop.wait_until_up()
+        [db] = shop.databases
+        db.sql(TABLE)
+        write(shop, 1)
+        shop.start_run("first")
+        shop.wait_until_protected()
+        time = f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}"
+        write(shop, 2)
+        first_volumes = shop.volumes()
+
+        assert "data-db-0" in follow(preview, TIME=time)
+        assert restores(shop) == {}
+        follow(roll_back, TIME=time)
+        assert db.rows() == [1]
+        restored_pv, restored_id = shop.home.get("pvc", "data-db-0")["spec"]["volumeName"], shop.volumes()["data-db-0"]
+
+        assert restored_pv in follow(undo)
+        assert (db.rows(), shop.volumes()) == ([1, 2], first_volumes)
+
+        shop.home.wait("pv", restored_pv, lambda it: it["status"]["phase"] == "Released", seconds=LIMIT_SECONDS)
+        assert restored_pv in follow(list_volumes)
+        follow(delete_retained, PV=restored_pv)
+        shop.home.wait_gone("pv", restored_pv, seconds=LIMIT_SECONDS)
+        gone_from_cinder(site, restored_id)
+        assert db.rows() == [1, 2]

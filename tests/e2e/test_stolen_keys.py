@@ -1,11 +1,10 @@
-"""A thief destroys a locked bank: the commands of docs/stolen-keys.md restore every backup at site B."""
+"""An attacker destroys a locked bank: the commands of docs/stolen-keys.md restore every backup at site B."""
 
 from __future__ import annotations
 
 import hashlib
 import json
 import re
-import sys
 from datetime import UTC, datetime
 
 import pytest
@@ -16,9 +15,8 @@ from tests.fakes.backups import SITE
 from tests.fakes.locked_site import DAY, KEK, LOCK
 from tests.rig import s3 as rig_s3
 from tests.stage.cloud import Content, until
-from tests.stage.docs import blocks, shell
+from tests.stage.docs import blocks, cli_program, shell
 from tests.stage.locked_bucket import PREFIX, LockedBucket, aged_bank
-from tests.stage.operator_process import ROOT
 from tests.stage.person import Person
 
 pytestmark = [pytest.mark.nightly, pytest.mark.timeout(3600)]
@@ -81,9 +79,7 @@ def test_the_runbook_as_written(a, b, name, is_encrypted, tmp_path):
     bucket.ravage(keys)
     bucket.ravage()
 
-    reader, program, new = bucket.keys("--read-only"), there.folder / "cinderbank", LockedBucket(bucket.server)
-    program.write_text(f'#!/bin/sh\nPYTHONPATH={ROOT}/operator exec {sys.executable} -m cinderbank "$@"\n')
-    program.chmod(0o755)
+    reader, program, new = bucket.keys("--read-only"), cli_program(there.folder), LockedBucket(bucket.server)
     (there.folder / "new.yaml").write_text(
         f"endpoint: {new.server.endpoint}\nbucket: {new.name}\nprefix: {PREFIX}\nsite: {SITE}\nkeyFiles: {key_file}\n"
         "accessKeyIDFile: access-key-id\nsecretAccessKeyFile: secret-access-key\nlock: {mode: Governance, days: 1}\n"
@@ -103,7 +99,7 @@ def test_the_runbook_as_written(a, b, name, is_encrypted, tmp_path):
     first, *rest = blocks("docs/stolen-keys.md")
     for block in rest:
         said = shell(first + block, there.folder, program, **variables)
-        if found := re.search(r"whole with --at (\S+):", said):
+        if found := re.search(r"intact with --bucket-time (\S+):", said):
             variables["AT"] = found[1]
     assert {each["status"]["resolved"]["backupID"] for each in there.items("get", "restores")} == {young[-1], made[-1]}
     there.runs("restore", *young[:-1], made[0], "--bank", "before", "--yes", "--wait")

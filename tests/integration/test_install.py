@@ -23,14 +23,13 @@ from tests.stage.namespace import Namespace
 from tests.stage.operator_process import OperatorProcess
 from tests.stage.site import OPERATOR_ACCOUNT, OPERATOR_NAMESPACE, PERSISTENT_VOLUMES, ROOT, Site, backup
 
-DOCS = {path.name: path.read_text() for path in (ROOT / "docs").glob("*.md")}
+PAGES = {*ROOT.glob("docs/*.md"), *ROOT.glob("docs/reference/*.md")} - {ROOT / "docs/reference/commands.md"}
+DOCS = [path.read_text().replace("\\\n", "") for path in PAGES]
 REPOSITORY = "registry.example.org/cinderbank"
 IMAGE = f"{REPOSITORY}:{installed_version()}"
-_, WITH_HELM, WITH_KUBECTL, _, UNINSTALL, *_ = blocks("docs/getting-started.md")
-OUR_SET = re.compile(r"cinderbank (init|backup|restore|retry|schedule) [^`\n]*|--set (FIELD|target\.)")
-VALUES = sorted(
-    {each for text in DOCS.values() for each in re.findall(r"--set ('[^']+'|[^\s`]+)", OUR_SET.sub("", text))}
-)
+_, WITH_HELM, WITH_KUBECTL, _, UNINSTALL = blocks("docs/getting-started.md")
+OUR_SET = re.compile(r"cinderbank (init|backup|restore|rollback|retry|schedule) [^`\n]*|--set (FIELD|target\.)")
+VALUES = sorted({each for text in DOCS for each in re.findall(r"--set ('[^']+'|[^\s`]+)", OUR_SET.sub("", text))})
 
 
 @pytest.fixture

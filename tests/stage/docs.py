@@ -7,6 +7,7 @@ import re
 import shlex
 import shutil
 import subprocess
+import sys
 from pathlib import Path
 
 import yaml
@@ -28,6 +29,14 @@ def prepared(folder: Path, site: Site) -> Path:
     (folder / "access-key-id").write_text(site.stage.environment["S3_ACCESS_KEY"] + "\n")
     (folder / "secret-access-key").write_text(site.stage.environment["S3_SECRET_KEY"] + "\n")
     return folder
+
+
+def cli_program(folder: Path) -> Path:
+    """Write a `cinderbank` program that runs this source tree into the folder, and return it for `shell`."""
+    program = folder / "cinderbank"
+    program.write_text(f'#!/bin/sh\nPYTHONPATH={ROOT}/operator exec {sys.executable} -m cinderbank "$@"\n')
+    program.chmod(0o755)
+    return program
 
 
 def with_openrc(folder: Path) -> None:
