@@ -77,7 +77,7 @@ def wrong_sum(server: Store, header: str, value: str) -> str:
 
 
 def missing_bucket(server: Store) -> str:
-    """What a PUT into a bucket that is not there does."""
+    """What a PUT into a missing bucket does."""
     address, name = urlsplit(server.endpoint), f"none-{uuid.uuid4().hex[:12]}"
     keys = server.keys
     client = Minio(address.netloc, keys.access_key, keys.secret_key, secure=False, region=server.region)
@@ -87,7 +87,7 @@ def missing_bucket(server: Store) -> str:
         return f"{status}"
     client.remove_object(name, "x")
     client.remove_bucket(name)
-    return "**makes the bucket**"
+    return "**creates the bucket**"
 
 
 def rows_of(server: Store, store: S3Store) -> dict[str, str]:
@@ -97,10 +97,10 @@ def rows_of(server: Store, store: S3Store) -> dict[str, str]:
         "read after write": yes(able.read_after_write),
         "list after write": yes(able.list_after_write),
         "gone after delete": yes(able.delete_visible),
-        "`If-None-Match: *` honoured": yes(able.conditional_put),
+        "`If-None-Match: *` honored": yes(able.conditional_put),
         f"one winner, {RACERS} creators at once": race(store),
-        f"stale answers, {READERS} writers": fresh(store),
-        "PUT into a bucket that is not there": missing_bucket(server),
+        f"stale responses, {READERS} writers": fresh(store),
+        "PUT into a missing bucket": missing_bucket(server),
         "PUT with a wrong `Content-MD5`": wrong_sum(server, "Content-MD5", EMPTY_MD5),
     }
 
