@@ -143,8 +143,8 @@ def test_the_documented_job_reports_a_night_without_a_backup(cloud, s3, tmp_path
 
 
 @pytest.mark.parametrize("documented", [cron_line, systemd_service])
-@pytest.mark.parametrize("step", ["--all", "prune", "gc"])
+@pytest.mark.parametrize("step", ["--all-volumes", "prune", "gc"])
 def test_the_documented_job_runs_every_step_and_reports_the_one_that_fails(tmp_path, documented, step):
     (tmp_path / "openrc.sh").touch()
     assert night(documented(), tmp_path, f'echo "$2" >> ~/steps; [ "$2" != {step} ] || exit 75') == 75
-    assert (tmp_path / "steps").read_text().split() == ["--all", "prune", "gc"]
+    assert (tmp_path / "steps").read_text().split() == ["--all-volumes", "prune", "gc"]

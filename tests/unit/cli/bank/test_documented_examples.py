@@ -1,4 +1,4 @@
-"""Runs every example of docs/bank-cli.md and compares its output with the page.
+"""Runs every example of docs/reference/bank-commands.md and compares its output with the page.
 
 CINDERBANK_WRITE_EXAMPLES=1 writes the new output into the page. Read it before you commit it.
 """
@@ -8,7 +8,9 @@ from __future__ import annotations
 import os
 import re
 import shlex
+from datetime import UTC, datetime
 from pathlib import Path
+from unittest.mock import patch
 
 import pytest
 
@@ -21,14 +23,16 @@ from tests.fakes.backups import CHUNK, READER, SITE, VOLUME, sample
 from tests.fakes.s3_server import S3Server
 from tests.fakes.volumes import BACKUPS, Volume
 
-PAGE = Path(__file__).parents[4] / "docs" / "bank-cli.md"
+REFERENCE = Path(__file__).parents[4] / "docs/reference"
+PAGE = REFERENCE / "bank-commands.md"
 WHERE = "https://s3.example.org:9000/cinderbank/backups"
 BLOCK = re.compile(r"```console\n\$ (?P<command>[^\n]*)\n(?P<output>.*?)```", re.DOTALL)
 
 
+@patch("tests.fakes.backups.NOW", datetime(2025, 11, 22, 23, 42, 42, tzinfo=UTC))  # just after the time in their ids
 def example_bank(s3: S3Server) -> Volume:
     """Three backups of one volume; the second one changed two chunks, the third one of these."""
-    header = BankHeader(READER, "2026-11-22T20:00:00+00:00")
+    header = BankHeader(READER, "2025-11-22T20:00:00+00:00")
     s3.store.spoil(layout.BANK, header.dump())
     volume = Volume(sample("tzrsrtrttzz" * 3, tail=500), store=s3.store, part_entries=65_536)
     volume.back_up(0)
@@ -74,12 +78,13 @@ def test_every_example_of_the_page(s3: S3Server, tmp_path: Path, capsys: pytest.
 
 def test_the_table_of_exit_codes_is_whole() -> None:
     codes = {value for name, value in vars(exit_codes).items() if name.isupper() and isinstance(value, int)}
-    assert {int(row) for row in re.findall(r"^\| (\d+) \|", PAGE.read_text(), re.M)} == codes
+    text = (REFERENCE / "exit-codes.md").read_text()
+    assert {int(row) for row in re.findall(r"^\| (\d+) \|", text, re.M)} == codes
 
 
 def test_the_table_of_fields_is_whole() -> None:
     from cinderbank.cli.bank_config.file import BankFile
 
-    text = PAGE.read_text().partition("## Answers")[0]
+    text = (REFERENCE / "bank-configuration.md").read_text().partition("## Selecting a bank")[0]
     told = set(re.findall(r"`([A-Za-z]+)`", "".join(re.findall(r"^\| (`.*?) \|", text, re.M))))
     assert told == {each.alias for each in BankFile.model_fields.values()}
