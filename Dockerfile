@@ -25,7 +25,7 @@ RUN --mount=type=secret,id=ca \
     /opt/uv/bin/uv sync --quiet --locked --no-dev --no-install-project --python "$(command -v python3)"
 COPY operator operator
 # The package links to this page: `cinderbank describe` prints its advice.
-COPY docs/troubleshooting.md docs/
+COPY docs/reference/reasons.md docs/reference/
 RUN --mount=type=secret,id=ca \
     if [ -f /run/secrets/ca ]; then export SSL_CERT_FILE=/run/secrets/ca; fi; \
     /opt/uv/bin/uv sync --quiet --locked --no-dev --no-editable --python "$(command -v python3)"

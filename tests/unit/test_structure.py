@@ -96,8 +96,8 @@ def reasons_in_code() -> set[str]:
     return {reason for reason in found - {"None"} if re.fullmatch("[A-Z][A-Za-z]*[a-z]", reason)}
 
 
-def test_every_reason_has_its_way_out_in_the_docs() -> None:
-    lines = (ROOT / "docs/troubleshooting.md").read_text().splitlines()
+def test_every_reason_is_explained_in_the_docs() -> None:
+    lines = (ROOT / "docs/reference/reasons.md").read_text().splitlines()
     told = " ".join(line.split("|")[1] for line in lines if line.startswith("| `"))
     assert reasons_in_code() - set(re.findall("`([A-Za-z]+)`", told)) == set()
 

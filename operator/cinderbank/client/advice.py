@@ -1,11 +1,12 @@
 """Says what is wrong with an object, and what to do about it.
 
-`reasons.py` decides what is wrong. The advice for a reason is its row in docs/troubleshooting.md, to which the file of
-that name in this folder links.
+`reasons.py` decides what is wrong. The advice for a reason is its row in docs/reference/reasons.md, to which the file
+of that name in this folder links.
 """
 
 from __future__ import annotations
 
+import posixpath
 import re
 import shlex
 from collections.abc import Iterator
@@ -37,6 +38,10 @@ from cinderbank.runs.conditions import PHASE_MESSAGES
 UNSEEN_LIMIT = timedelta(seconds=30)
 """An operator that runs writes the first status of an object well within this time."""
 
+_PAGE = "reasons.md"
+_LOCAL = "without Kubernetes"
+"""Follows the reason in a row that is for the CLI without a cluster."""
+
 _INIT = re.compile("`cinderbank init[^`]*")
 _LINK = re.compile(r"\[([^]]+)\]\(([^)#]*)(#[^)]*)?\)")
 
@@ -61,14 +66,14 @@ class Problem:
 
 def advice(reason: str, of: str = "") -> Advice | None:
     """Returns None for a reason for which the page has no advice. `of` is a word such as restore or
-    drill: a few reasons have a separate row for it."""
-    return _rows().get((reason, f"of a {of}")) or _rows().get((reason, ""))
+    drill, or "in a shell" for a run without Kubernetes: a few reasons have a separate row for it."""
+    return _rows().get((reason, _LOCAL if of == "in a shell" else f"of a {of}")) or _rows().get((reason, ""))
 
 
 @cache
 def _rows() -> dict[tuple[str, str], Advice]:
     found = {}
-    for line in files(__package__).joinpath("troubleshooting.md").read_text("utf-8").splitlines():
+    for line in files(__package__).joinpath(_PAGE).read_text("utf-8").splitlines():
         cells = _LINK.sub(_link_as_text, line).strip("| ").split(" | ")
         if line.startswith("| `") and len(cells) == 3:
             for reason in re.findall(r"`(\w+)`", cells[0]):
@@ -78,8 +83,8 @@ def _rows() -> dict[tuple[str, str], Advice]:
 
 def _link_as_text(link: re.Match[str]) -> str:
     text, page, anchor = link.groups("")
-    target = f"{page}{anchor}" if "://" in page else f"docs/{page or 'troubleshooting.md'}{anchor}"
-    return target if text == page else f"{text} ({target})"
+    target = (page if "://" in page else posixpath.normpath(f"docs/reference/{page or _PAGE}")) + anchor
+    return target if text == posixpath.basename(page) else f"{text} ({target})"
 
 
 def explained(reason: str, message: str, of: str = "") -> Problem:
@@ -112,7 +117,7 @@ def remarks(policy: VolumeBackupPolicy) -> list[Problem]:
 
 
 def _in_a_shell(problem: Problem) -> Problem:
-    own = _rows().get((problem.reason, "in a shell")) or Advice(problem.meaning, problem.action)
+    own = _rows().get((problem.reason, _LOCAL)) or Advice(problem.meaning, problem.action)
     meaning, action = without_cluster(own.meaning), without_cluster(own.action)
     return replace(problem, message=reworded(problem.message), meaning=meaning, action=action)
 
@@ -125,7 +130,7 @@ def word_for(subject: Ours) -> str:
 def _aimed_at(raw: Raw, command: re.Match[str]) -> str:
     """Completes an `init` command, so that it changes the bank or the Secret of this object and no other."""
     subject = typed(raw)
-    cloud = credentials_of(raw) if "--clouds" in command[0] else ""
+    cloud = credentials_of(raw) if "--clouds-file" in command[0] else ""
     given = {"--bank": _bank_of(subject), "--credentials": cloud, "-n": subject.metadata.namespace}
     return " ".join([command[0], *(f"{name} {shlex.quote(value)}" for name, value in given.items() if value)])
 

@@ -14,24 +14,24 @@ _PHRASES = (
     ),
     (
         r"spec\.encryption\.plainBackups: Readable of the BackupBank \(plainBackups: true in a bank file\)",
-        "plainBackups: true in the bank file",
+        "plainBackups: true in the bank configuration file",
     ),
     (
         r"(?:spec\.encryption\.keySecretRef of the BackupBank|a BackupBank with spec\.encryption\.keySecretRef)",
-        "keyFiles in the bank file",
+        "keyFiles in the bank configuration file",
     ),
     (r"\b(?:in|of) a new (?:VolumeBackup|VolumeRestore|object)\b", "with --set"),
     (r"\b(?:create|make) a new (?:VolumeBackup|VolumeRestore|object)\b", "run the command again"),
     (r"\bCreate a new (?:VolumeBackup|VolumeRestore|object)\b", "Run the command again"),
-    (r"\bthe BackupBank\b", "the bank file"),
+    (r"\bthe BackupBank\b", "the bank configuration file"),
     (r"\bThe operator\b", "The command"),
     (r"\bthe operator\b", "the command"),
-    (r"`cinderbank get points` and `cinderbank bank ls` list\b", "`cinderbank bank ls` lists"),
-    (r"`cinderbank get points`", "`cinderbank bank ls`"),
+    (r"`cinderbank get points` or `cinderbank bank list`", "`cinderbank bank list`"),
+    (r"`cinderbank get points`", "`cinderbank bank list`"),
 )
 _NEEDS_CLUSTER = re.compile(
     r"kubectl|helm|Secret|BackupBank|BankCheck|RecoveryPoint|VolumeBackup|VolumeRestore|\bPods?\b|\bJobs?\b|\bchart\b"
-    r"|`cinderbank (?:init|get|describe|doctor|retry|logs|delete|schedule|support-bundle)"
+    r"|`cinderbank (?:init|get|describe|doctor|retry|rollback|logs|delete|schedule|support-bundle)"
 )
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from dataclasses import replace
 from pathlib import Path
 
@@ -17,6 +18,7 @@ from cinderbank.client.diagnostics.findings import Finding
 from cinderbank.client.diagnostics.support_bundle import without_secrets
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import QuotaLeft, VolumeFacts
+from tests.rig.paths import CLONE
 
 DB = VolumeFacts("1", "db", "in-use", 100)
 
@@ -26,6 +28,16 @@ def test_advice_is_the_row_of_the_docs() -> None:
     assert advice("SnapshotInError") == advice("SnapshotNotFound") is not None
     assert advice("ImageInUse").action.startswith("docs/restore.md#")
     assert advice("Transferring") is None
+    assert "kubectl" in advice("VolumesLeftOut").action
+    assert "kubectl" not in advice("VolumesLeftOut", "in a shell").action
+
+
+def test_advice_names_pages_by_their_path_in_the_repository() -> None:
+    assert "the queue (docs/reference/timeouts.md#queues)" in advice("NoTransferSlot").meaning
+    reasons = re.findall(r"^\| `(\w+)`", (CLONE / "docs/reference/reasons.md").read_text(), re.MULTILINE)
+    pages = {page for reason in reasons for page in re.findall(r"[\w./-]+\.md", str(advice(reason)))}
+    assert "docs/quota.md" in pages
+    assert pages <= {str(page.relative_to(CLONE)) for page in CLONE.glob("docs/**/*.md")}
 
 
 @pytest.mark.parametrize("cloud", ["shop", "paris/shop", "/", "a%2Fb"])
@@ -45,7 +57,7 @@ def test_a_command_of_the_advice_is_for_the_object() -> None:
         "status": {"conditions": conditions},
     }
     [found] = problems(raw)
-    assert "`cinderbank init --clouds FILE --bank far --credentials 'team/$(x)' -n shop`" in found.action
+    assert "`cinderbank init --clouds-file FILE --bank far --credentials 'team/$(x)' -n shop`" in found.action
 
 
 @pytest.mark.parametrize(
