@@ -29,7 +29,7 @@ def _nights(figure: Figure, rows: Rows) -> None:
         axes.set(title=title, xlim=(0, None), ylim=(0, None))
         axes.grid(alpha=0.3)
     figure.legend(*axes.get_legend_handles_labels(), loc="outside upper center", ncols=3, frameon=False)
-    figure.supxlabel("nights")
+    figure.supxlabel("days")
     figure.supylabel("MiB stored since the first backup")
 
 
@@ -60,7 +60,7 @@ PLOTS: dict[str, tuple[str, Callable[[Figure, Rows], None]]] = {
     "nights": ("nights", _nights),
     "far": ("far", _far),
     "by-size": ("growth", partial(_growth, names.BY_SIZE, "size of the volume, GiB", "size_gib")),
-    "by-use": ("growth", partial(_growth, names.BY_USE, "used of the volume, GiB", "used_gib")),
+    "by-use": ("growth", partial(_growth, names.BY_USE, "data in the volume, GiB", "used_gib")),
 }
 """By the name of its file: the part that a plot shows, and what draws it."""
 

@@ -3,218 +3,234 @@
 HEAD = """
 # Benchmarks
 
-`make bench` writes this page, and [benchmarks.json](benchmarks.json) with every single measurement. A ratio is the other's
-bytes or seconds divided by ours: **above 1 cinderbank is better**.
+`make bench` generates this page and [benchmarks.json](benchmarks.json), which contains every measurement. Each ratio is
+the other tool's bytes or seconds divided by those of cinderbank, so **a ratio above 1 means that cinderbank is better**.
+The last section describes the [hardware and method](#how-it-was-measured).
 
-## Against cinder-backup
+## Comparison with cinder-backup
 
-<a id="which-is-faster-and-the-targets"></a>
-cinder-backup has the settings of its S3 driver, and zstd, which is faster than its default.
+cinder-backup runs with the settings of its S3 driver and with zstd compression, which is faster than its default, zlib.
 """
 
 PARTS = {
     "nights": """
-### A month of nights
+### Size of daily incremental backups
 
-Disks of 1 GiB with a real ext4, backed up after each of 30 days. All tools get the same bytes, and our last night is
-restored and compared.
+Each workload runs on a 1 GiB disk with a real ext4 file system, which is backed up after each of 30 days of changes.
+All tools receive the same data. The last cinderbank backup is restored and compared with the disk.
 
 {stored}
 
-![MiB stored in 30 nights](benchmarks/nights.svg)
+![MiB stored by 30 daily backups](benchmarks/nights.svg)
 
-- PostgreSQL has 3 million rows and its WAL on the disk. A day updates 500 rows anywhere (light), 5,000 mostly among a few
-  (hot rows), or 5,000 anywhere (heavy).
-- The system disk gets logs and new packages. Of 50 MiB of scratch files a day, 3 are kept. They are random and fill
-  much of the chunks that they touch, so these are stored in full.
-- cinder-backup's figures are from Cinder's own driver code, run without its service, into files. It makes one chain with no
-  further full backup, which is its best case. restic ran the first 3 nights.
+- The PostgreSQL disk holds 3 million rows and the WAL. Each day updates 500 random rows (light), 5,000 rows mostly from
+  a small subset (hot rows), or 5,000 random rows (heavy).
+- The system disk receives logs and new packages.
+- The scratch workload writes 50 MiB of random files per day, and keeps 3 MiB. These files overwrite much of each
+  affected chunk, so cinderbank stores full chunks instead of patches.
+- The cinder-backup figures come from Cinder's own driver code, which runs without the service and writes to files. It
+  creates one chain without further full backups, which is its best case. restic ran only for the first 3 days.
 
-**Run `fstrim` before a backup, or mount with `discard`**, if the volume type passes it on. Deleted files stay on a disk,
-and are backed up like any data.{saved}
+**Run `fstrim` before a backup, or mount with `discard`**, if the volume type supports it. Otherwise the contents of
+deleted files remain on the disk, and are backed up like any other data.{saved}
 
-What the month costs, with its first backup. The requests are all those of session, Job and seal.
+The next table shows the totals for the month, including the first backup and all requests from session start to commit.
 
 {month}
 
-A restore reads chunks and their patches. As a multiple of the restore of a first backup with the same content:
+A restore has to read both the chunks and their patches. The next table shows its cost after a year of daily backups,
+as a multiple of the cost of restoring a first backup with the same content.
 
 {year}
 
-For this year, the month's changes repeat on the busiest 256 MiB of the disk, each month at other blocks of the same chunks.
-The store is in memory, and each 28th night is restored. The largest Job of the month took {peak_mib} MiB.
+To simulate the year, the changes of the month are repeated on the busiest 256 MiB of the disk, each month in different
+blocks of the same chunks. The object store is in memory, and every 28th backup is restored.
+During the 30-day test, the peak memory of a Job was {peak_mib} MiB.
 """,
     "fleet": """
 ### Twelve volumes at once
 
-Volumes of 1 GiB on Ceph, four each 5, 50 and 100 % used, with the defaults of both: `transport: Auto` and 8 transfers at once
-here, 15 operations there. The time is from the order until the last one is done. All restored bytes are compared.
+The test uses twelve 1 GiB volumes on Ceph, of which four each are 5, 50 and 100 % full. Both tools use their defaults:
+`transport: Auto` and 8 concurrent transfers for cinderbank, and 15 concurrent operations for cinder-backup. The time
+runs from the request until the last volume has finished. All restored data is compared with the original.
 
 {seconds}
 
-Both cores are busy. Our Jobs take {own_cpu} CPU seconds for the backups and cinder-backup {peer_cpu}, but our snapshots, attachments and Pods
-use the same two cores ([the profile, and what was tried](adr/0035-auto-takes-the-faster-transport.md#many-volumes-at-once)).
+Both cores are saturated. For the backups, cinderbank's Jobs use {own_cpu} CPU seconds and cinder-backup uses {peer_cpu}.
+However, cinderbank's snapshots, attachments and Pods run on the same two cores.
+[ADR 35](adr/0035-auto-takes-the-faster-transport.md#many-volumes-at-once) has the profile.
 """,
     "peers": """
 ### One volume at a time
 
-<a id="the-whole-job-against-cinder-backup-with-its-s3-driver"></a>
-On Ceph, with each of our [transports](transport.md). Our time includes a snapshot, a temporary volume, the start of a Job
-and the clean-up. cinder-backup reads the detached volume itself. For an incremental backup both read all of it.
+The table shows the seconds for a volume on Ceph with each [transport](transport.md). cinderbank's time includes the
+snapshot, the temporary volume, the Job startup and the cleanup. cinder-backup reads the detached volume directly.
+Both tools read the entire volume for an incremental backup.
 
 {seconds}
 
-On NFS the ratios are {on_nfs}.
+On NFS, the ratios are {on_nfs}.
 
 <a id="where-the-seconds-of-device-go"></a>
-Device has a fixed cost, mostly waits for the kubelet, which looks at its volumes every 10 s. Volumes share these waits.
+The Device transport has a fixed overhead. Most of it is spent waiting for the kubelet, which checks its volumes every
+10 s. These waits overlap when several volumes are processed in parallel.
 
 {fixed}
 """,
     "locks": """
-## What object lock costs
+## Request overhead of S3 Object Lock
 
-A volume of {chunks} chunks goes into a MinIO bucket with object lock, with `lock: {{mode: Compliance, days: 30}}`: a first backup,
-then {count} nights by a simulated clock. Each night 8 chunks get a patch and 2 are rewritten. The chunks have only 16 KiB, as
-requests are counted and not bytes. A relay in front of the store counts them. At the end the store is asked for the lock of
-each object that the last backup needs.
+A volume of {chunks} chunks is backed up to a MinIO bucket with `lock: {{mode: Compliance, days: 30}}`. The first backup
+is followed by {count} daily backups on a simulated clock. Each day, 8 chunks are patched and 2 are rewritten. A proxy
+counts the requests. Because bytes are not measured, the chunks are only 16 KiB. At the end, the test verifies the lock
+of every object that the last backup needs.
 
-The backups of a volume within 10 days, a *generation*, share the end of their lock. The target: **extensions cost at most
-one request for each needed object in a generation**. It is {verdict}.
+The backups of a volume within 10 days form a *generation*, and their locks expire at the same time.
+The highest number of retention requests for one object in one generation is **{most}**.
 
 {generations}
 
-New objects are written with their lock, and need no such request. The run may cut its first and its last
-generation short. The same nights, into a bank without `lock`, with all requests of session, transfer and seal:
+New objects are locked when they are written, and need no retention request. The first and last generations of the test
+may be incomplete. The next table compares all requests of a daily backup with those in a bank without `lock`.
 
 {nights}
 
-Extending every needed object each night, as Kopia's maintenance would, takes **{each_night}** times as many requests as our
-retention requests and LISTs of versions together. That is calculated for our objects; Kopia was not run.
+Extending the lock of every needed object daily, as Kopia's maintenance would, takes **{each_night}** times as many
+requests as cinderbank's retention requests and version listings together. This figure is calculated from cinderbank's
+objects. Kopia was not run.
 """,
     "files": """
-## Single files, and a served backup
+## File-level restore and NBD server
 
-[`cinderbank files get`](files.md) fetches `/usr/lib/os-release` from sparse volumes with the files of a Debian guest and 256 MiB of
-random files. A relay in front of MinIO counts all that the store sends. The target: **one small file fetches at most 64 MiB, from
-10 GiB and from 100 GiB**. It is {fetched_verdict}.
+[`cinderbank files get`](files.md) restores `/usr/lib/os-release` from backups of sparse volumes that contain a Debian
+system and 256 MiB of random files. A proxy counts the bytes that MinIO sends.
+The largest download for this file is **{most_fetched}**.
 
 {fetched}
 
-The seconds are mostly the start of libguestfs without KVM. The file systems are new from mkfs: a journal that must be replayed,
-and metadata that years have scattered, cost more.
+Most of the time is spent starting libguestfs without KVM. The file systems are newly created. A journal that must be
+replayed, or metadata that is fragmented after years of use, increases the cost.
 
-`nbdcopy` reads {size_gib} GiB of random data from `bank serve` into `null:`, in turns with `bank export - >/dev/null`. Both are timed from
-the start of the command to its end, and the served bytes are compared once. For the patches, each chunk got 4 KiB in each of 3 nights.
-The random reads come from 8 clients at once, which is the most that a server takes, and have 4 KiB to 2 MiB.
+In the next test, `nbdcopy` reads {size_gib} GiB of random data from `bank serve` into `null:`, alternating with
+`bank export - >/dev/null`. Each command is timed from start to exit, and the served data is verified once. In the case
+with patches, 3 incremental backups have each changed 4 KiB of every chunk. The random reads are 4 KiB to 2 MiB long,
+and come from 8 concurrent clients, which is the server's maximum.
 
 {served}
 
-**Reading all of a served backup reaches 0.6 of the speed of an export**: this target is {speed_verdict}. **The server stays below
-300 MiB**: this one is {memory_verdict}.
+The lowest speed of the server relative to an export is **{lowest_ratio}**. Its peak memory is **{server_peak}**.
 """,
     "far": """
-## A bank that is far away
+## High-latency object store
 
-A relay adds 80 ms to each round trip, and allows 1 MiB in flight on each connection. {size_gib} GiB of random data go from a file
-into MinIO and back, by our Job with default settings. rclone only copies files of 4 MiB, 32 at once. restic has its
-defaults, and always encrypts.
+A proxy adds 80 ms to each round trip, and allows 1 MiB in flight per connection. A cinderbank Job with default settings
+transfers {size_gib} GiB of random data from a file to MinIO and back. rclone only copies 4 MiB files, 32 at a time.
+restic uses its defaults and always encrypts, so it is compared with an encrypted bank.
 
 {seconds}
 
 ![MB/s at 80 ms](benchmarks/far.svg)
 
-A full check takes {check} s, and an export {export} s. None took more than {peak_mib} MiB. Without the relay and into a store in memory,
-a first backup takes {with_patches} s, and {without_patches} s with `patches: false` (medians of turns).
+A full check takes {check} s, and an export takes {export} s. No cinderbank operation used more than {peak_mib} MiB.
+Without the proxy and with an in-memory store, a first backup takes {with_patches} s, or {without_patches} s with
+`patches: false`. These two figures are medians of alternating runs.
 """,
     "path": """
 ## The data path alone
 
-{size_gib} GiB of random data from Glance into a store on the same machine, and back into nothing. `curl | curl` does no work.
+Each tool copies {size_gib} GiB of random data from Glance to a store on the same machine, and then reads it back and
+discards it. `curl | curl` is a baseline that does not process the data.
 
 {seconds}
 """,
     "import": """
 ## Importing a disk image
 
-`cinderbank bank import` stores a file of {size_gib} GiB in a new directory on the same disk. Each tool has its default settings and syncs its
-data, and the times are those of the whole process. The file is in the page cache. borg does not encrypt here, and restic always does. Their
-repositories are created beforehand, while the import creates its bank itself. What each tool has stored is read back and compared.
+`cinderbank bank import` stores a {size_gib} GiB file in a new directory on the same disk. The file is in the page cache.
+Each tool uses its default settings, syncs its data, and is timed from start to exit. borg does not encrypt in this test,
+and restic always does. Their repositories are created beforehand, while the import creates its own bank. The data that
+each tool has stored is read back and verified.
 
 {seconds}
 
 {ratios}
 
-A sparse file of 1 TiB with {sparse_gib} GiB of scattered data takes {sparse_seconds} s and {sparse_mib} MiB of memory.
+A sparse 1 TiB file with {sparse_gib} GiB of scattered data takes {sparse_seconds} s and {sparse_mib} MiB of memory.
 """,
     "growth": """
-## Growth
+## Duration by volume size and usage
 
-One backup and one restore through Glance: of volumes that are 5 % used, and of 2 GiB that fill up.
+The plots show one backup and one restore through Glance. The first varies the size of a volume that is 5 % full.
+The second varies the amount of data in a 2 GiB volume.
 
-![seconds by size](benchmarks/by-size.svg)
-![seconds by use](benchmarks/by-use.svg)
+![Seconds by volume size](benchmarks/by-size.svg)
+![Seconds by amount of data](benchmarks/by-use.svg)
 """,
     "memory": """
 ## Memory
 
-A first backup of zeros, text and noise, whose chunks are thrown away, peaks at {peaks}.
+This test runs a first backup of zeros, text and random data, and discards the chunks.
+The peak memory is {peaks}.
 """,
     "policies": """
 ## Many policies on one operator
 
-On a real API server, with a stand-in for the cloud. Here and below, CPU and memory are those of the operator alone.
+This test uses a real API server and a simulated cloud. In this section and the next two, the CPU and memory figures
+cover only the operator.
 
 {costs}
 """,
     "backups": """
 ## Many backups on one operator
 
-All servers are stand-ins. 100 backups wait for a slot, 100 fail because their Keystone is away, and the others are
-Completed. [Size an installation](sizing.md) works with these figures.
+All servers are simulated. 100 backups wait for a transfer slot, 100 fail because their Keystone is unreachable, and the
+others are Completed. The [sizing calculation](reference/sizing.md) uses these figures.
 
 {costs}
 
-Beside a namespace that gets 8,000 broken VolumeBackups at once, a backup takes {times} times as long.
+While another namespace receives 8,000 invalid VolumeBackups at once, a backup takes {times} times as long.
 """,
     "jobs": """
 ## Many transfers at once
 
-With a real API server and Job controller. Each download is slowed to 20 s, so that the slots are the limit.
+This test uses a real API server and Job controller. Each download is throttled to take 20 s, so that the transfer slots
+are the bottleneck.
 
 {costs}
 """,
     "search": """
 ## Finding backups in a large bank
 
-A bank in memory with 3,000 volumes. `further claims` follows `one claim`; the others begin with a newly opened bank.
+The bank is in memory and has 3,000 volumes. The search for more PVCs follows the search for one PVC. All other searches
+start with a newly opened bank.
 
 {requests}
 
-When a GET takes 30 ms and a LIST 150 ms, one name is found in {seconds} s.
+If a GET takes 30 ms and a LIST takes 150 ms, the search for one name takes {seconds} s.
 """,
     "page": """
-## The web page
+## Web UI
 
-`cinderbank ui` with a real API server, and with Chromium, which runs already. Each volume has 20 VolumeBackups of 6.5 KiB and
-two RecoveryPoints. The first rows have the names of volumes; their states need all objects.
+This test runs `cinderbank ui` with a real API server and a Chromium that is already running. Each volume has 20
+VolumeBackups of 6.5 KiB and two RecoveryPoints. The first rows show the volume names, and need only 50 objects of each
+kind. The states of the volumes appear after all objects have been loaded.
 
 {seconds}
 
-Until all are read, the command takes {cpu} CPU seconds and {peak_mib} MiB.
+Loading all objects takes {cpu} CPU seconds and {peak_mib} MiB of memory.
 """,
 }
 
 HOW = """
 ## How it was measured
 
-<a id="where-and-when"></a>
-OpenStack, Ceph, Kubernetes and MinIO are real, and share one machine with what is measured. So ratios mean more than seconds,
-and a load above the number of cores makes seconds too long. The rig has no hypervisor: a device is a loop device over FUSE,
-which is slower than the librbd of cinder-backup. TLS and packet loss are not measured.
+OpenStack, Ceph, Kubernetes and MinIO are real, and run on the same machine as the measured tools. Ratios are therefore
+more meaningful than absolute times, and a load above the number of cores inflates the times. The test environment has
+no hypervisor, so a device is a loop device over FUSE, which is slower than the librbd access of cinder-backup.
+The effects of TLS and packet loss are not measured.
 
-Each part keeps its figures until `make bench PARTS=...` runs it again. The JSON also has volumes on NFS, Glance with its images in Ceph,
-compressible data, the versions and the noise.
+Each part keeps its results until `make bench PARTS=...` runs it again. The JSON file also contains the tool versions,
+the measurement noise, and results for NFS volumes, Glance on Ceph and compressible data.
 
 {runs}
 """

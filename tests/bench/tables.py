@@ -24,6 +24,29 @@ WORKLOADS = {
     names.DELETED: "scratch files",
     names.TRIMMED: "scratch files, fstrim",
 }
+LABELS = {
+    names.NIGHTS: "backups",
+    names.VERSION_LISTS: "version listings",
+    names.MOST_OF_ONE: "maximum for one object",
+    names.BORG: "borg, local directory",
+    names.FIRST_LOOK: "startup, until all are reconciled",
+    names.ONE_RUN: "one run of every policy",
+    names.ALL_COMPLETED: "completion of those backups",
+    names.AT_REST: "idle",
+    names.ONE_BACKUP: "one backup, from start to finish",
+    names.ALL_BEGUN: "starting all backups",
+    names.STARTED_AGAIN: "operator restart",
+    names.FIRST_ROWS: "startup, until the first rows appear",
+    names.ALL_READ: "startup, until all objects are loaded",
+    names.RELOAD: "reloading the page",
+    names.OTHER_LIST: "opening another list",
+    names.SEARCH: "searching",
+    names.CHANGE: "showing a change in the cluster",
+    "one claim": "one PVC",
+    "20 further claims": "20 more PVCs",
+    "`--all`": "`--all-volumes`",
+}
+"""What a table shows instead of a name under which results are stored."""
 
 
 def table(head: Sequence[str], rows: Iterable[Sequence[str]], texts: int = 1) -> str:
@@ -31,7 +54,8 @@ def table(head: Sequence[str], rows: Iterable[Sequence[str]], texts: int = 1) ->
     a table without a row."""
     kept = [row for row in rows if set(row[texts:]) != {NONE}]
     rule = ["---" if number < texts else "---:" for number in range(len(head))]
-    lines = ("| " + " | ".join(cell.replace("|", "\\|") for cell in line) + " |" for line in (head, rule, *kept))
+    labeled = ([LABELS.get(cell, cell) for cell in line] for line in (head, rule, *kept))
+    lines = ("| " + " | ".join(cell.replace("|", "\\|") for cell in line) + " |" for line in labeled)
     return "\n".join(lines) if kept else ""
 
 
@@ -77,12 +101,14 @@ def _nights(rows: Rows) -> Blanks:
             year.append((title, *(f"{each[max(each)]:.2f} ({max(each.values()):.2f})" for each in ages)))
     kept, trimmed = (a_night(workload, names.OWN) for workload in (names.DELETED, names.TRIMMED))
     return {
-        "stored": table(("MiB a night", "changed", "cinderbank", "cinder-backup", "ratio", "restic", "ratio"), stored),
-        "month": table(("", "first backup, MiB", "all, MiB", "requests", "cinder-backup, MiB", "its PUTs"), month),
-        "saved": f" With scratch files it saves {100 - 100 * trimmed / kept:.0f} % of each night."
+        "stored": table(("MiB per day", "changed", "cinderbank", "cinder-backup", "ratio", "restic", "ratio"), stored),
+        "month": table(
+            ("", "first backup, MiB", "total, MiB", "requests", "cinder-backup, MiB", "cinder-backup, PUTs"), month
+        ),
+        "saved": f"\nIn the scratch workload, trimming saves {100 - 100 * trimmed / kept:.0f} % of each incremental backup."
         if kept and trimmed
         else "",
-        "year": table(("after 365 nights (worst seen)", "requests", "bytes"), year) or "This has not been run.",
+        "year": table(("after 365 days (maximum)", "requests", "bytes"), year) or "This has not been run.",
         "peak_mib": _peak_mib(rows),
     }
 
@@ -111,16 +137,16 @@ def _locks(rows: Rows) -> Blanks:
     return {
         "chunks": _number(first[0][names.CHUNKS] if first else None, 0),
         "count": _number(len(first) or None, 0),
-        "verdict": "not measured" if most is None else "met" if most <= 1 else "missed",
+        "most": "not measured" if most is None else _number(most, 0),
         "generations": table(("generation", *counted, "per needed object", names.MOST_OF_ONE), generations),
-        "nights": table(("requests of a night, mean", "without lock", "with lock", "times"), nights),
+        "nights": table(("mean requests per backup", "without lock", "with lock", "factor"), nights),
         "each_night": _number(min(map(figures.vs_each_night, months.values()), default=None)),
     }
 
 
 def _files(rows: Rows) -> Blanks:
-    def verdict(value: float | str, is_met: Callable[[float], bool]) -> str:
-        return "not measured" if isinstance(value, str) else "met" if is_met(value) else "missed"
+    def mib(value: float | str, digits: int) -> str:
+        return "not measured" if isinstance(value, str) else f"{_number(value, digits)} MiB"
 
     fetched = [
         (row.case, _number(row.counts[names.STORED_BYTES] / MIB, 0), f"**{row.counts[names.FETCHED_BYTES] / MIB:.1f}**",
@@ -144,11 +170,11 @@ def _files(rows: Rows) -> Blanks:
         ratios += [export / serve] if export and serve else []
     return {
         "fetched": table(("file system", "backup, MiB", "fetched, MiB", "requests", "s"), fetched),
-        "fetched_verdict": verdict(figures.small_file_mib(rows), lambda mib: mib <= 64),
+        "most_fetched": mib(figures.small_file_mib(rows), 1),
         "size_gib": next((f"{row.size_gib:g}" for row in rows if row.action == names.READ_ALL and row.size_gib), NONE),
         "served": table(("", "export, s", "served, s", "ratio", "server's peak, MiB", "under random reads"), served),
-        "speed_verdict": verdict(min(ratios) if len(ratios) == len(served) else NONE, lambda ratio: ratio >= 0.6),
-        "memory_verdict": verdict(figures.server_peak_mib(rows), lambda mib: mib < 300),
+        "lowest_ratio": _number(min(ratios), 2) if len(ratios) == len(served) else "not measured",
+        "server_peak": mib(figures.server_peak_mib(rows), 0),
     }
 
 
@@ -176,7 +202,7 @@ def _peers(rows: Rows) -> Blanks:
             volume = f"{size_gib:g} GiB, {names.VOLUMES[case].used_percent} % used"
             seconds = (_number(each, 0) for each in (device, glance, zstd))
             lines.append((volume, action, *seconds, _ratio(zstd, device), _number(zlib, 0)))
-    head = ("volume", "seconds", "Device", "Glance", "cinder-backup", "ratio of Device", "with zlib, its default")
+    head = ("volume", "operation", "Device", "Glance", "cinder-backup", "ratio for Device", "cinder-backup, zlib")
     pairs = (
         [_median(rows, action, tool, case) for tool in (names.ZSTD, names.OWN)]
         for case, action in product(names.ON_NFS, ACTIONS)
@@ -231,7 +257,7 @@ def _path(rows: Rows) -> Blanks:
     ]  # fmt: skip
     return {
         "size_gib": _number(rows[0].size_gib, 0),
-        "seconds": table(("", "into the bank, s", "CPU s", "back, s", "CPU s"), lines),
+        "seconds": table(("", "write, s", "CPU s", "read, s", "CPU s"), lines),
     }
 
 
@@ -305,7 +331,7 @@ def _search(rows: Rows) -> Blanks:
         if row.seconds is None
     ]
     return {
-        "requests": table((f"{rows[-1].case} backups", "LIST", "GET", "more memory, MiB"), lines),
+        "requests": table((f"{rows[-1].case} backups", "LIST", "GET", "extra memory, MiB"), lines),
         "seconds": _number(next((row.seconds for row in largest if row.seconds), None), 0),
     }
 

@@ -1,4 +1,4 @@
-"""Part `files` counts the bytes on the wire, and its page says when a target is missed."""
+"""Part `files` counts the bytes on the wire, and its page states the worst case."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ MIB = 1 << 20
 
 
 def rows(fetched_mib: int = 64, seconds: float = 10, peak_mib: float = 299) -> list[Measurement]:
-    """The arguments are those of the last case; the other cases meet the targets."""
+    """The arguments are those of the last case; the other cases are better."""
     cases = [names.file_system_case(*each) for each in product(names.FILE_SYSTEMS, names.FILE_SYSTEMS_GIB)]
     found = [
         Measurement(
@@ -38,8 +38,8 @@ def rows(fetched_mib: int = 64, seconds: float = 10, peak_mib: float = 299) -> l
     return found
 
 
-def verdicts(measured: list[Measurement]) -> list[str]:
-    return re.findall(r" is (met|missed|not measured)\.", report.markdown({"files": part("files", *measured)}))
+def stated(measured: list[Measurement]) -> list[str]:
+    return re.findall(r" is \*\*(.+?)\*\*\.", report.markdown({"files": part("files", *measured)}))
 
 
 def test_the_wire_counts_what_the_store_sends_and_not_what_it_gets() -> None:
@@ -60,12 +60,12 @@ def test_the_figures_are_those_of_the_worst_case() -> None:
 @pytest.mark.parametrize(
     ("measured", "expected"),
     [
-        (rows(), ["met", "met", "met"]),
-        (rows(fetched_mib=65), ["missed", "met", "met"]),
-        (rows(seconds=10.1), ["met", "missed", "met"]),
-        (rows(peak_mib=300), ["met", "met", "missed"]),
+        (rows(), ["64.0 MiB", "0.60", "299 MiB"]),
+        (rows(fetched_mib=65), ["65.0 MiB", "0.60", "299 MiB"]),
+        (rows(seconds=10.1), ["64.0 MiB", "0.59", "299 MiB"]),
+        (rows(peak_mib=300), ["64.0 MiB", "0.60", "300 MiB"]),
         (rows()[1:-2], ["not measured"] * 3),
     ],
 )
-def test_a_target_is_met_only_if_each_case_meets_it(measured: list[Measurement], expected: list[str]) -> None:
-    assert verdicts(measured) == expected
+def test_the_page_states_the_worst_of_all_cases(measured: list[Measurement], expected: list[str]) -> None:
+    assert stated(measured) == expected

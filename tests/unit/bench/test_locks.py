@@ -31,8 +31,8 @@ def test_the_wire_has_each_request_that_the_store_got() -> None:
     assert "list-type" in listing.query
 
 
-@pytest.mark.parametrize(("gets", "verdict"), [(0, "met"), (1, "missed")])
-def test_a_get_of_a_retention_counts_against_the_target(gets: int, verdict: str) -> None:
+@pytest.mark.parametrize("gets", [0, 1])
+def test_a_get_of_a_retention_counts_as_a_retention_request(gets: int) -> None:
     requests = [Request("PUT", "/a", RETENTION), Request("PUT", "/b", frozenset())]
     requests += [Request("GET", "/", frozenset({"versions"})), *[Request("GET", "/a", RETENTION)] * gets]
     counts = Generation(1, {"a", "b", "c", "d"}, requests).counts()
@@ -49,4 +49,4 @@ def test_a_get_of_a_retention_counts_against_the_target(gets: int, verdict: str)
         "lock_night_requests_times_without": 3 + gets,
         "lock_requests_vs_extending_each_night": round(4 / (2 + gets), 3),
     }
-    assert f"It is {verdict}." in report.markdown(results)
+    assert f"in one generation is **{1 + gets}**." in report.markdown(results)

@@ -201,8 +201,8 @@ def test_the_report(tmp_path: Path) -> None:
     assert "| curl \\| curl | 2.0 | 1.0 | – | – |" in text
     assert "| restic |" not in text
     assert "90 MiB for 100 GiB" in text
-    assert "| at rest | 600.0 | 5.0 | 120 |" in text
-    assert "| all begun | 60.0 | 9.0 | 120 | 7 | 0 | 0 |" in text
+    assert "| idle | 600.0 | 5.0 | 120 |" in text
+    assert "| starting all backups | 60.0 | 9.0 | 120 | 7 | 0 | 0 |" in text
     assert "- cinderbank, 500 policies, a run of all of them: away" in text
     assert "abc" not in text
     body = json.loads((tmp_path / "benchmarks.json").read_text())
