@@ -31,38 +31,40 @@ MOST_TAGS = 32
 
 
 @options(
-    Option("volumes", nargs="*", metavar="VOLUME", help="name or id of a Cinder volume"),
+    Option("volumes", nargs="*", metavar="VOLUME", help="name or ID of a Cinder volume"),
     names("--pvc", "back up the volume of this PersistentVolumeClaim (PVC)", was="--claim"),
-    names("--server", "back up all volumes of the Nova server with this name or id together"),
+    names("--server", "back up all volumes of the Nova server with this name or ID together"),
     Option("--all-volumes", was="--all", action="store_true", help="back up every volume of the project"),
     names(
-        "--exclude", "with --all: leave out the volumes with this id, name or pattern, such as 'scratch-*'", "VOLUME"
+        "--exclude", "with --all-volumes: skip the volumes with this ID, name or pattern, such as 'scratch-*'", "VOLUME"
     ),
     pairs("--tag", "NAME=VALUE", "store this tag with the backups"),
     Option("--description", metavar="TEXT", help="store this text with the backups"),
-    Option("--full", action="store_true", help="store all data again, not only what has changed"),
+    Option("--full", action="store_true", help="create a full backup instead of an incremental one"),
     AGREEMENT,
     *SHARED,
 )
 def backup(arguments: argparse.Namespace) -> int:
-    """Back up volumes, also while they are in use. Creates one VolumeBackup for each.
-    If a name is wrong, nothing begins.
+    """Back up volumes, PVCs or servers, even while they are in use.
+
+    The command creates one VolumeBackup for each volume. Backups are incremental by
+    default. If a name is not found, no backup starts.
 
     Examples:
       cinderbank backup db logs --wait
-      cinderbank backup --claim data-postgres-0 --tag before=upgrade
-      cinderbank backup --all --bank bank.yaml --cloud paris
+      cinderbank backup --pvc data-postgres-0 --tag before=upgrade
+      cinderbank backup --all-volumes --bank bank.yaml --os-cloud paris
     """
     has_names = arguments.volumes or arguments.claim or arguments.server
     if arguments.all and has_names:
-        raise InvalidSpec("give --all or names, not both")
+        raise InvalidSpec("specify --all-volumes or names, not both")
     if arguments.exclude and not arguments.all:
-        raise InvalidSpec("--exclude needs --all")
+        raise InvalidSpec("--exclude needs --all-volumes")
     with backend_of(arguments) as backend:
         request, bank, credentials = request_of(BackupRequest, arguments), backend.bank_name, backend.credentials
         specs = backup_specs(request, bank, credentials)
         if not (has_names or arguments.all):
-            raise InvalidSpec("name what to back up, or give --all; `cinderbank backup --help` has examples")
+            raise InvalidSpec("name what to back up, or use --all-volumes; `cinderbank backup --help` has examples")
         backend.require_writable(backup_spec(request, {}, bank, credentials))
         if len(set(arguments.claim)) > 1 and len(arguments.tag) < MOST_TAGS:  # so that `restore --replace` sees one run
             batch = {"tags": {BATCH_TAG: secrets.token_hex(8)}}
@@ -99,7 +101,7 @@ def _named(backend: Backend, arguments: argparse.Namespace) -> Named:
         named = Named(project_if_reachable(backend) if arguments.dry_run else None, {}, {})
     for name in backend.missing_claims(arguments.claim):
         message = f"namespace {backend.namespace} has no PersistentVolumeClaim {name!r}"
-        named.problems[f"claim/{name}"] = Problem("ClaimNotFound", message, "", "`kubectl get pvc` lists the claims.")
+        named.problems[f"claim/{name}"] = Problem("ClaimNotFound", message, "", "`kubectl get pvc` lists the PVCs.")
     return named
 
 

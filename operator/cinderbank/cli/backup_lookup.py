@@ -25,10 +25,10 @@ from cinderbank.errors import InvalidSpec, SourceGone
 from cinderbank.facts import BackupId, BackupSelector, Chosen, VolumeId
 from cinderbank.lineage import CLAIM_NAME_TAG, CLAIM_NAMESPACE_TAG
 
-WHICH = "name or id that the volume had, claim/[NAMESPACE/]NAME, or one backup: its id, backup/NAME or point/NAME"
+WHICH = "name or ID of the volume, pvc/[NAMESPACE/]NAME, or a specific backup as its ID, backup/NAME or point/NAME"
 CHOICE = (
     Option("--as-of", type=typed_by(read_as_of), metavar="TIME", help=AS_OF_HELP),
-    Option("--site", type=SITE_NAME, help="only backups that this site wrote"),
+    Option("--site", type=SITE_NAME, help="use only backups that this site wrote"),
     AT,
     BANK,
     *CLUSTER,
@@ -41,8 +41,8 @@ _WORDS = (
     (r"\basOf\b", "--as-of"),
     (r"(?<=volumeID or )site\b|(?<=Select one with )site\b", "--site"),
     (r"\bAdd volumeID\b", "Give volumeID"),
-    (r"\bvolumeID\b", "the volume's id"),
-    (r"\bbackupID\b", "its id"),
+    (r"\bvolumeID\b", "the volume's ID"),
+    (r"\bbackupID\b", "its ID"),
 )
 """A search speaks of the fields of a VolumeRestore."""
 
@@ -53,7 +53,7 @@ def one_backup(given: str, arguments: argparse.Namespace) -> Iterator[tuple[Stor
     Raises InvalidSpec, SourceGone, and what the bank raises."""
     place, site, namespace, may_be_copy = arguments.bank, arguments.site, "", False
     if arguments.as_of and (given.startswith(OBJECTS) or layout.is_backup_id(given)):
-        raise InvalidSpec(f"{given} is one backup; with --as-of, name the volume instead")
+        raise InvalidSpec(f"{given} is a specific backup; with --as-of, name the volume instead")
     if isinstance(place, ClusterBank):
         from cinderbank.cli.bank_config import from_cluster  # the Kubernetes client takes a second to load
 
@@ -62,7 +62,7 @@ def one_backup(given: str, arguments: argparse.Namespace) -> Iterator[tuple[Stor
             may_be_copy = bool(place.name)
             place, site, given = from_cluster.backup_of(place, given)
     elif given.startswith(OBJECTS):
-        raise InvalidSpec(f"{given} needs a cluster; with a bank file give the volume, or the id of the backup")
+        raise InvalidSpec(f"{given} needs a cluster; without one, specify the volume or the backup ID")
     with _ending_cleanly(), open_bank(place, writes=True, at=arguments.at) as bank:
         if may_be_copy:
             given = newest_copy(bank.store, site, BackupId(given))
@@ -90,7 +90,9 @@ def _newest(bank: StoredBank, given: str, namespace: str, site: str | None, as_o
     if given.startswith(CLAIM):
         tags = _claim_tags(bank, given.partition("/")[2], namespace, site, as_of)
         if tags is None:
-            raise SourceGone(f"no backup is of {given}; `cinderbank bank ls` shows the claims", reason="BackupNotFound")
+            raise SourceGone(
+                f"there is no backup of {given}; `cinderbank bank list` shows the PVCs", reason="BackupNotFound"
+            )
         found = bank.select(BackupSelector(tags=tags, site=site, as_of=as_of))
     elif layout.is_uuid(given.lower()):
         found = bank.select(BackupSelector(VolumeId(given.lower()), site=site, as_of=as_of))
@@ -100,13 +102,13 @@ def _newest(bank: StoredBank, given: str, namespace: str, site: str | None, as_o
             tags = _claim_tags(bank, given, namespace, site, as_of)
             of_claim = bank.select(BackupSelector(tags=tags, site=site, as_of=as_of)) if tags else found
             if isinstance(of_claim, Chosen):
-                say(f"No backup of a volume {given} fits, so this is the claim {given}.")
+                say(f"No backup of a volume {given} matches, so the PVC {given} is used.")
                 found = of_claim
     if not isinstance(found, Chosen):
         message = found.message
         for of_restore, ours in _WORDS:
             message = re.sub(of_restore, ours, message)
-        raise SourceGone(f"{given}: {message}. `cinderbank bank ls` lists the backups", reason=found.reason)
+        raise SourceGone(f"{given}: {message}. `cinderbank bank list` lists the backups", reason=found.reason)
     return found
 
 
@@ -121,7 +123,7 @@ def _claim_tags(
         namespaces = {each[0] for each in known if each and each[1] == name}
     if len(namespaces) > 1:
         raise InvalidSpec(
-            f"several namespaces have that claim: give {' or '.join(f'{it}/{name}' for it in sorted(namespaces))}"
+            f"several namespaces have that PVC; specify {' or '.join(f'{it}/{name}' for it in sorted(namespaces))}"
         )
     return {CLAIM_NAMESPACE_TAG: namespaces.pop(), CLAIM_NAME_TAG: name} if namespaces else None
 

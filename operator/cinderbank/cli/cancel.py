@@ -11,6 +11,12 @@ from cinderbank.cli.command import AGREEMENT, CLUSTER, options
 
 @options(OBJECTS, AGREEMENT, *LOCAL, *CLUSTER)
 def cancel(arguments: argparse.Namespace) -> int:
-    """Stop backups and restores. The operator deletes what they have created in the cloud."""
+    """Cancel backups and restores.
+
+    The operator deletes the cloud resources that they have created.
+
+    Examples:
+      cinderbank cancel backup/db-x7k2p
+    """
     with backend_of(arguments) as backend:
         return backend.cancel(arguments.objects)

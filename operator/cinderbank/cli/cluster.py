@@ -20,13 +20,13 @@ from cinderbank.kube.client import connect_as_user
 LABEL_WIDTH = 14
 
 
-BANK_NAME = Option("--bank", metavar="NAME", help="the BackupBank; by default the only one, or main")
+BANK_NAME = Option("--bank", metavar="NAME", help="name of the BackupBank (default: the only one, or main)")
 CREDENTIALS = Option(
     "--credentials",
     type=credentials_named,
     metavar="SECRET[/CLOUD[/NODES]]",
-    help="the Secret with clouds.yaml, the cloud in it, and the cloud of the nodes if they are in another project;"
-    " by default those that init has stored. Encode a slash within a name as in a URL",
+    help="the Secret with clouds.yaml, the cloud in it, and the cloud of the nodes if they are in another project"
+    " (default: the credentials that init stored). URL-encode a slash within a name",
 )
 SET = pairs("--set", "FIELD=VALUE", "set any field of the spec, or remove it with an empty value")
 OBJECTS = Option("objects", nargs="+", metavar="OBJECT", help="NAME or KIND/NAME, such as backup/db-x7k2p")
@@ -64,7 +64,7 @@ def print_labeled(lines: Iterable[tuple[str, object]], file: TextIO | None = Non
 
 def problem_lines(problem: Problem) -> list[tuple[str, object]]:
     return [
-        ("Waits:" if problem.passes else "Problem:", f"{problem.reason}: {problem.message}"),
+        ("Waiting:" if problem.passes else "Problem:", f"{problem.reason}: {problem.message}"),
         ("Meaning:", problem.meaning),
         ("What to do:", problem.action),
     ]

@@ -126,7 +126,9 @@ def parse(command: str, function: Function, words: Sequence[str]) -> argparse.Na
         name, value = option.attribute, getattr(parsed, option.attribute)
         if option.variable and value is None:
             if not (given := os.environ.get(option.variable)):
-                parser.error(f"which {name}? Give {option.names[0]} {option.how['metavar']}, or set {option.variable}")
+                parser.error(
+                    f"no {name} is specified. Use {option.names[0]} {option.how['metavar']}, or set {option.variable}"
+                )
             setattr(parsed, name, option.how["type"](given))
         if option.resolve:
             setattr(parsed, name, option.resolve(value, parsed))
@@ -221,24 +223,24 @@ def _is_site(name: str) -> bool:
 
 
 SITE_NAME = text(_is_site, "site name")
-OUTPUT = Option("-o", "--output", choices=("table", "json"), default="table", help="format of the output")
+OUTPUT = Option("-o", "--output", choices=("table", "json"), default="table", help="output format")
 
 CLUSTER = (
-    Option("-n", "--namespace", help="the namespace; by default that of the context"),
-    Option("--context", help="the context of the kubeconfig; by default the current one"),
-    Option("--kubeconfig", metavar="FILE", help="by default KUBECONFIG, or ~/.kube/config"),
+    Option("-n", "--namespace", help="Kubernetes namespace (default: the namespace of the context)"),
+    Option("--context", help="kubeconfig context (default: the current context)"),
+    Option("--kubeconfig", metavar="FILE", help="kubeconfig file (default: KUBECONFIG, or ~/.kube/config)"),
 )
 
 BANK = Option(
     "--bank",
     resolve=place_of,
     metavar="BANK",
-    help=f"a bank file (docs/bank-cli.md), a directory such as ./backups, s3://BUCKET/PREFIX, or a BackupBank; by"
-    f" default {FILE_VARIABLE}, else the BackupBank of the namespace",
+    help=f"a bank configuration file (docs/bank-cli.md), a directory such as ./backups, s3://BUCKET/PREFIX,"
+    f" or the name of a BackupBank (default: {FILE_VARIABLE}, or the BackupBank of the namespace)",
 )
 
 BANK_AND_OUTPUT = (BANK, *CLUSTER, OUTPUT)
 
-DRY_RUN = Option("--dry-run", action="store_true", help="only show what would be done")
-AGREEMENT = [DRY_RUN, Option("-y", "--yes", action="store_true", help="do it without asking")]
+DRY_RUN = Option("--dry-run", action="store_true", help="show what would be done, without doing it")
+AGREEMENT = [DRY_RUN, Option("-y", "--yes", action="store_true", help="proceed without asking for confirmation")]
 """Commands that change something have these two, also if they never ask."""

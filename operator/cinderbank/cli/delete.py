@@ -33,32 +33,37 @@ PATIENCE_SECONDS = 300.0
         "objects",
         nargs="+",
         metavar="OBJECT",
-        help="KIND/NAME, such as backup/db-x7k2p or policy/db; or the id of a backup",
+        help="KIND/NAME, such as backup/db-x7k2p or policy/db; or the ID of a backup",
     ),
     Option(
         "--all-backups",
         was="--all",
         action="store_true",
-        help="the arguments are volumes or claims: delete all their backups of this site and namespace",
+        help="treat the arguments as volumes or PVCs, and delete all their backups from this site and namespace",
     ),
-    Option("--keep-data", action="store_true", help="delete only the objects; their backups stay in the bank"),
-    Option("--bank", metavar="NAME", help="with --all or an id: only in this BackupBank"),
+    Option("--keep-data", action="store_true", help="delete only the objects; keep their backups in the bank"),
+    Option("--bank", metavar="NAME", help="with --all-backups or a backup ID: delete only from this BackupBank"),
     AGREEMENT,
-    Option(*TIMEOUT.names, **{**TIMEOUT.how, "help": "stop waiting after this time; by default 5m"}),
+    Option(*TIMEOUT.names, **{**TIMEOUT.how, "help": "stop waiting after this time (default: 5m)"}),
     *CLUSTER,
     OUTPUT,
 )
 def delete(arguments: argparse.Namespace) -> int:
-    """Delete backups with their data in the bank, or other objects. Shows first what goes and what stays, and asks.
-    A held backup is refused. No volume is deleted, unless a restore has spec.onDelete: Delete.
+    """Delete backups with their data in the bank, or delete other objects.
+
+    The command shows what will be deleted and what will remain, and asks for
+    confirmation. It refuses to delete a backup that is on hold. It does not delete
+    volumes, unless a restore has spec.onDelete: Delete.
 
     Examples:
       cinderbank delete backup/db-x7k2p
-      cinderbank delete db --all --dry-run
+      cinderbank delete db --all-backups --dry-run
       cinderbank delete policy/db
     """
     if is_without_cluster(arguments.bank or ""):
-        raise InvalidSpec("with a bank file, use `cinderbank bank delete BACKUP_ID` or `cinderbank bank prune`")
+        raise InvalidSpec(
+            "with a bank configuration file, use `cinderbank bank delete BACKUP_ID` or `cinderbank bank prune`"
+        )
     cluster = cluster_of(arguments)
     # All are looked at first, so that nothing is deleted when one is wrong.
     judged = (deletion_of(cluster, raw, keeps_data=arguments.keep_data) for raw in _named(cluster, arguments))
@@ -117,7 +122,7 @@ def _named(cluster: Cluster, arguments: argparse.Namespace) -> list[Raw]:
         if kind is None and any(name in _volume_names(raw) for raw in _all_backups(cluster)):
             raise InvalidSpec(
                 f"{name!r} is a volume. Write KIND/NAME, such as policy/NAME or backup/NAME"
-                f" ({command(arguments, 'get', 'backups', name)} lists them), or add --all for all its backups"
+                f" ({command(arguments, 'get', 'backups', name)} lists them), or add --all-backups for all its backups"
             )
         found.append(cluster.find(given))
     return found
@@ -151,7 +156,7 @@ def _backups(cluster: Cluster, given: str, arguments: argparse.Namespace) -> lis
             found.setdefault((bank, backup_id), raw)
     if not found:
         raise SourceGone(
-            f"namespace {cluster.namespace} knows no backup of {given!r}; `cinderbank bank ls` lists all of the bank",
+            f"namespace {cluster.namespace} has no backup of {given!r}; `cinderbank bank list` lists the whole bank",
             reason="BackupNotFound",
         )
     past = {name for name, spec in specs.items() if spec.at is not None}

@@ -29,8 +29,9 @@ from cinderbank.model import MESSAGE, REASON
 
 @options(OBJECTS, *CLUSTER, OUTPUT)
 def describe(arguments: argparse.Namespace) -> int:
-    """Say what an object does, why it waits or has failed, and what to do.
-    The name of a volume stands for its newest backup or restore.
+    """Show the state of an object, why it is waiting or has failed, and what to do.
+
+    A volume name selects the newest backup or restore of that volume.
 
     Examples:
       cinderbank describe db
@@ -113,11 +114,11 @@ def _facts_of_claim(run: VolumeRestore) -> Iterator[tuple[str, object]]:
     yield "Mode:", claim and claim.mode
     yield "Set:", claim and claim.set and f"{claim.set.name}, of {claim.set.size}"
     yield "Undoes:", undone and f"restore/{undone.name}"
-    yield "Data:", run.status.is_empty and "none: the bank had no backup of the claim, so the volume is empty"
+    yield "Data:", run.status.is_empty and "none: the bank had no backup of the PVC, so the volume is empty"
     if swap:
         yield "Stage:", not run.status.outcome and f"{swap.stage}, for {age_of(swap.at)}"
         is_kept = run.holds("Ready") and swap.old_volume
-        yield "Kept:", is_kept and f"PersistentVolume {swap.old_volume}, volume {swap.old_volume_id}"
+        yield "Retained:", is_kept and f"PersistentVolume {swap.old_volume}, volume {swap.old_volume_id}"
 
 
 def _event(event: Raw) -> tuple[str, object]:

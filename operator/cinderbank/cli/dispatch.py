@@ -47,7 +47,7 @@ def _run_line(line: registry.Line) -> int:
         warn_deprecated(line.name, "this command", successor)
     for group in line.early:
         if successor := registry.GROUPS[group].early_successor:
-            warn_deprecated(line.name, "an option before the verb", successor)
+            warn_deprecated(line.name, "an option before the subcommand", successor)
     if line.name in registry.SERVICES:  # their output is a log or a protocol, with its own escapes
         return main(line.name, arguments)
     with filtered(lambda text: aimed(text, arguments)):

@@ -26,8 +26,14 @@ from cinderbank.stores.s3.store import S3Store
 
 @options(BANK_NAME, CREDENTIALS, *CLUSTER, OUTPUT)
 def doctor(arguments: argparse.Namespace) -> int:
-    """Check the installation, the objects of the namespace, the cloud, and whether the S3 keys could destroy a backup.
-    Changes nothing. The exit code is 1 if it finds a problem."""
+    """Check the installation, the objects in the namespace, and the cloud.
+
+    The command also checks whether the S3 credentials could destroy a backup. It
+    changes nothing, and exits with code 1 if it finds a problem.
+
+    Examples:
+      cinderbank doctor -n shop
+    """
     if is_without_cluster(arguments.bank or ""):
         raise InvalidSpec("doctor checks a cluster. Without one, `cinderbank bank verify-store` tests the bank's store")
     cluster = cluster_of(arguments)

@@ -1,6 +1,6 @@
 """The exit codes of the commands, and which error gives which. From 64 on they follow sysexits.h.
 
-docs/bank-cli.md explains them to users.
+docs/reference/exit-codes.md explains them to users.
 """
 
 from __future__ import annotations

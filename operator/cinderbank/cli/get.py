@@ -25,15 +25,15 @@ _KINDS = (*WORDS.values(), "volume")
 @options(
     Option("kind", nargs="?", metavar="KIND", words=_KINDS, help=f"one of: {', '.join(_KINDS)}; or KIND/NAME"),
     Option(
-        "names", nargs="*", metavar="NAME", help="only objects with this name, or of the volume with this name or id"
+        "names", nargs="*", metavar="NAME", help="only objects with this name, or of the volume with this name or ID"
     ),
     Option("--problems", action="store_true", help="only objects that have failed or need attention"),
     Option("-l", "--selector", default="", metavar="LABELS", help="only objects with these labels, as in kubectl"),
-    Option("-A", "--all-namespaces", action="store_true", help="objects of all namespaces"),
+    Option("-A", "--all-namespaces", action="store_true", help="list the objects of all namespaces"),
     Option(
         "--bank",
         metavar="BANK",
-        help="for volumes: the BackupBank, or a bank file, directory or URL to work without Kubernetes",
+        help="for volumes: the BackupBank, or a bank configuration file, directory or URL to work without Kubernetes",
     ),
     *CLOUD,
     CREDENTIALS,
@@ -41,9 +41,12 @@ _KINDS = (*WORDS.values(), "volume")
     Option(*OUTPUT.names, **{**OUTPUT.how, "choices": ("table", "wide", "json")}),
 )
 def get(arguments: argparse.Namespace) -> int:
-    """List objects, the newest last. Points are the backups in a bank, of all sites.
-    Volumes are those of the cloud and of the bank, each with its policies and its newest backup.
-    Without a kind: the newest objects, and all that have a problem.
+    """List volumes, backups, restores and other objects, with the newest last.
+
+    `get points` lists RecoveryPoints, which are the backups of all sites in a bank.
+    `get volumes` lists the volumes in the cloud and in the bank, each with its
+    policies and its newest backup. Without KIND, the command lists the newest
+    objects and all objects that have a problem.
 
     Examples:
       cinderbank get
@@ -54,7 +57,9 @@ def get(arguments: argparse.Namespace) -> int:
     if word.lower() in ("volume", "volumes"):
         return get_volumes({name, *arguments.names} - {""}, arguments)
     if any(vars(arguments).get(each) for each in ("bank", "clouds", "cloud", "credentials")):
-        raise InvalidSpec("--bank, --cloud and --credentials are for `get volumes`; `cinderbank bank ls` lists a bank")
+        raise InvalidSpec(
+            "--bank, --os-cloud and --credentials are for `get volumes`; `cinderbank bank list` lists a bank"
+        )
     kinds = [kind_named(word)] if word else [kind for kind in WORDS if kind != RECOVERY_POINT]
     cluster, names = cluster_of(arguments), {name, *arguments.names} - {""}
     found = [
@@ -86,7 +91,7 @@ def get(arguments: argparse.Namespace) -> int:
             f"Nothing was found in {'any namespace' if arguments.all_namespaces else f'namespace {cluster.namespace}'}."
         )
     elif count := sum(map(needs_attention, found)):
-        say(f"{count} with a problem: {command(arguments, 'describe', 'NAME')} says what to do.")
+        say(f"{count} with a problem: {command(arguments, 'describe', 'NAME')} shows what to do.")
     return OK
 
 

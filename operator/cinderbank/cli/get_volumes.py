@@ -24,7 +24,7 @@ COLUMNS = "name claim volumeID sizeBytes status policies site newestAt origin"
 def get_volumes(names: set[str], arguments: argparse.Namespace) -> int:
     """Volumes that only the bank knows come last. With --problems: those of the project without a usable backup."""
     if arguments.all_namespaces or arguments.selector:
-        raise InvalidSpec("volumes belong to a project, and have no labels; leave out --all-namespaces and --selector")
+        raise InvalidSpec("volumes belong to a project, and have no labels; omit --all-namespaces and --selector")
     with backend_of(arguments) as backend:
         project = project_if_reachable(backend)
         present = [each for each in project.volumes if not is_temporary(each)] if project else []

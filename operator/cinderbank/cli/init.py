@@ -83,53 +83,65 @@ def _file(name: str, text: str) -> Option:
 
 
 @options(
-    Option("--site", type=SITE_NAME, help="a name for this site, such as paris-1; no other site may have it"),
+    Option("--site", type=SITE_NAME, help="a unique name for this site, such as paris-1"),
     Option(
-        "--endpoint", metavar="URL", help="the S3 store, such as https://s3.example.org; by default that of the AWS CLI"
+        "--endpoint",
+        metavar="URL",
+        help="the S3 endpoint, such as https://s3.example.org (default: that of the AWS CLI)",
     ),
-    Option("--bucket", help="the bucket, which must exist; or s3://BUCKET/PREFIX"),
-    Option("--prefix", help="a folder in the bucket"),
+    Option("--bucket", help="name of an existing bucket, or s3://BUCKET/PREFIX"),
+    Option("--prefix", help="the key prefix of the bank in the bucket"),
     Option("--region", help="the region of the bucket; detected by default"),
     *(
-        _file(f"--{key}-file", f"the file with this S3 key; by default {name}, or ~/.aws/credentials")
+        _file(
+            f"--{key}-file",
+            f"read this part of the S3 credentials from a file (default: {name}, or ~/.aws/credentials)",
+        )
         for key, name in S3_KEYS.items()
     ),
-    _file("--session-token-file", "the file with the session token of temporary S3 keys"),
-    _file("--ca-file", "the CA certificates of the S3 store, if it has a private CA"),
+    _file("--session-token-file", "the file with the session token of temporary S3 credentials"),
+    _file("--ca-file", "the CA certificates of the object store, if it has a private CA"),
     _file("--key-file", "encrypt the backups with this key, from `cinderbank bank key generate`; cannot be undone"),
-    Option("--read-only", action="store_true", help="only restore from this bank"),
+    Option("--read-only", action="store_true", help="use this bank only for restores"),
     Option(
         "--failover-from",
         metavar="BANK",
         help="protect a site that has restored from this BackupBank: create a writable one like it for --site, run the"
         " policies or create one, and wait for the backups (docs/disaster-recovery.md)",
     ),
-    Option("-A", "--all-namespaces", action="store_true", help="with --failover-from: each namespace with that bank"),
+    Option(
+        "-A",
+        "--all-namespaces",
+        action="store_true",
+        help="with --failover-from: process every namespace with that bank",
+    ),
     Option(
         "--lock",
         type=str.capitalize,
         choices=[mode.value for mode in LockMode],
-        help="lock each backup in this mode, in a bucket with object lock; needs --lock-days (docs/locks.md)",
+        help="make backups immutable in this mode; needs a bucket with S3 Object Lock, and --lock-days (docs/locks.md)",
     ),
-    Option("--lock-days", type=number(1, MOST_DAYS), metavar="DAYS", help="for at least so many days"),
+    Option(
+        "--lock-days", type=number(1, MOST_DAYS), metavar="DAYS", help="lock each backup for at least this many days"
+    ),
     AT,
     Option(
         "--clouds-file",
         was="--clouds",
         type=Path,
         metavar="FILE",
-        help="the clouds.yaml; by default where OpenStack's clients look for it",
+        help="path of clouds.yaml (default: the standard locations)",
     ),
     Option(
         "--os-cloud",
         was="--cloud",
         metavar="NAME",
-        help="the cloud in that file; by default OS_CLOUD, a sourced openrc, or the only one",
+        help="the cloud in that file (default: OS_CLOUD, a sourced openrc, or the only one)",
     ),
     Option(
         "--nodes-cloud",
         metavar="NAME",
-        help="for devices: the cloud in that file whose project has the nodes, if that is another one; '' for none",
+        help="for attached devices: the cloud in that file whose project has the nodes, if it differs; '' for none",
     ),
     SET,
     AGREEMENT,
@@ -140,16 +152,18 @@ def _file(name: str, text: str) -> Option:
 )
 def init(arguments: argparse.Namespace) -> int:
     """Create the Secrets and the BackupBank of a namespace, then check the cloud.
-    If the bank exists, change only what the options name.
+
+    If the BackupBank exists, the command changes only the settings that you
+    specify.
 
     Examples:
       cinderbank init --site paris-1 --endpoint https://s3.example.org --bucket backups
-      cinderbank init --clouds clouds.yaml
+      cinderbank init --clouds-file clouds.yaml
       cinderbank init --failover-from lost --site lyon-1 --all-namespaces
     """
     if is_without_cluster(arguments.bank or ""):
         raise InvalidSpec(
-            f"--bank is the name of the BackupBank; give the place with --bucket s3://BUCKET/PREFIX. {_S3_ONLY}"
+            f"--bank is the name of the BackupBank; set the location with --bucket s3://BUCKET/PREFIX. {_S3_ONLY}"
         )
     if any(
         (each or "").lower().startswith(("file:/", "/", "./", "../")) for each in (arguments.bucket, arguments.endpoint)
@@ -179,7 +193,9 @@ def _fail_over(arguments: argparse.Namespace) -> int:
     if not arguments.site:
         raise InvalidSpec("--failover-from needs --site, with a name that no other site has")
     if arguments.read_only or arguments.at:
-        raise InvalidSpec("--failover-from creates a writable bank, so it cannot be combined with --read-only or --at")
+        raise InvalidSpec(
+            "--failover-from creates a writable bank, so it cannot be combined with --read-only or --bucket-time"
+        )
     if arguments.all_namespaces and arguments.namespace:
         raise InvalidSpec("--all-namespaces cannot be combined with --namespace")
     home = cluster_of(arguments)
@@ -206,7 +222,7 @@ def _take_over(cluster: Cluster, model: Raw, arguments: argparse.Namespace) -> t
     """Returns the same as `init_failover.protect`."""
     if BackupBank(model).spec.at:
         raise InvalidSpec(
-            f"{title(model)} is a point-in-time view of its bucket; begin a new bank (docs/stolen-keys.md)"
+            f"{title(model)} is a point-in-time view of its bucket; create a new bank (docs/stolen-keys.md)"
         )
     restores = init_failover.restores_from(cluster, arguments.failover_from, arguments.site)
     if (written := _write_bank(cluster, arguments.bank, arguments, model)) is None:
@@ -242,7 +258,7 @@ def _write_bank(
             f"This would write bank/{name} and the Secrets {', '.join(secrets)} in namespace {cluster.namespace}. Nothing was changed."
         )
         return None
-    if needs_consent and not asked("Turn on these locks?", arguments):
+    if needs_consent and not asked("Enable S3 Object Lock with these settings?", arguments):
         say("Nothing was changed.")
         return None
     _store(cluster, secrets)
@@ -292,11 +308,15 @@ def _spec(arguments: argparse.Namespace, name: str, old: Raw | None) -> Raw:
     )
     if spec["s3"].get("webIdentity"):
         if any(vars(arguments).get(f"{key}-file".replace("-", "_")) for key in (*S3_KEYS, SESSION_TOKEN)):
-            raise InvalidSpec("a bank with s3.webIdentity has no S3 keys; to use keys, add `--set s3.webIdentity=`")
+            raise InvalidSpec(
+                "a bank with s3.webIdentity stores no S3 credentials; to store them, add `--set s3.webIdentity=`"
+            )
         spec["s3"].pop("credentialsSecretRef", None)
     bank, wanted = BackupBank(old), _place(view(BackupBankSpec, spec))
     if bank.status.bank_id and (bank.spec.at is None) != ("at" not in spec):
-        raise InvalidSpec(f"at cannot be added to bank/{name}, nor removed; create another bank with --bank NAME")
+        raise InvalidSpec(
+            f"spec.at cannot be added to or removed from bank/{name}; create another bank with --bank NAME"
+        )
     for path, before in _place(bank.spec).items():
         if bank.status.bank_id and before != wanted[path]:
             raise InvalidSpec(
@@ -322,7 +342,7 @@ def _s3_keys(cluster: Cluster, arguments: argparse.Namespace, name: str, old: Ra
     are_stored = stored.keys() >= paths.keys() and (have_worked or not (is_exported or are_refused))
     usual = None if any(paths.values()) or are_stored else usual_keys()
     if usual:
-        say(f"S3 keys: {usual.source}.")
+        say(f"S3 credentials: {usual.source}.")
     of_user = {ACCESS_KEY_ID: usual.access_key, SECRET_ACCESS_KEY: usual.secret_key} if usual else {}
     for key, variable in S3_KEYS.items():
         if path := paths[key]:
@@ -332,7 +352,7 @@ def _s3_keys(cluster: Cluster, arguments: argparse.Namespace, name: str, old: Ra
             keys[key] = next(filter(None, reversed(sources) if have_worked else sources), b"").strip()
         if not keys[key]:
             why = f"--{key}-file {path} is empty" if path else f"give --{key}-file, or {PLACES}{unusable_keys()}"
-            raise InvalidSpec(f"an S3 key is missing; {why}", reason="CredentialsMissing")
+            raise InvalidSpec(f"the S3 credentials are incomplete; {why}", reason="CredentialsMissing")
     access_key, secret_key = (each.decode(errors="replace") for each in keys.values())
     source = "--access-key-id-file and --secret-access-key-file"
     # A token belongs to its access key, and is never kept for another.
@@ -349,8 +369,9 @@ def _s3_keys(cluster: Cluster, arguments: argparse.Namespace, name: str, old: Ra
         token = key_in_file(read_text(path, MOST_FILE_BYTES).encode(), f"--session-token-file {path}")
     if token:
         say(
-            f"Warning: these S3 keys have a session token, so they expire. The operator does not renew them: you, or a"
-            f" tool such as External Secrets, must write new ones into Secret {name} before that (docs/credentials.md)."
+            f"Warning: these S3 credentials have a session token, so they expire. The operator does not renew them:"
+            f" you, or a tool such as External Secrets, must write new ones into Secret {name} before that"
+            " (docs/credentials.md)."
         )
     return S3Credentials(access_key, secret_key, token or None, source)
 
@@ -370,7 +391,7 @@ def _bank_secrets(cluster: Cluster, arguments: argparse.Namespace, spec: BackupB
         kek = read_key_file(arguments.key_file)  # stored under its id, so that it never replaces another key
         found.setdefault(spec.encryption.key_secret_ref.name, {})[kek.id] = encoded_kek(kek)
     if access is None:
-        say("The store is not tried from here: only the operator can assume the role.")
+        say("The object store is not tested from here, because only the operator can assume the role.")
         return found
     with secret_files({"ca": authorities or b""}) as folder, _unless_out_of_reach():
         location = location_of(spec, str(folder / "ca") if authorities else None)
@@ -416,7 +437,7 @@ def _cloud_secret(
         clouds = merged(load_clouds(stored.get(CLOUDS_YAML, b"")), {"clouds": {}})["clouds"]
     wanted = {}
     if cloud_name in clouds and not (arguments.clouds or arguments.cloud):
-        say(f"Secret {name} already has the cloud {cloud_name}; --clouds or --cloud replaces it.")
+        say(f"Secret {name} already has the cloud {cloud_name}; --clouds-file or --os-cloud replaces it.")
     else:
         wanted[cloud_name] = read_cloud(arguments.clouds, arguments.cloud, lambda text: say(f"Warning: {text}"))
     if arguments.nodes_cloud:
@@ -457,7 +478,7 @@ def _unless_out_of_reach() -> Iterator[None]:
         if not is_out_of_reach(error):
             error.message = f"{error.message.rstrip('.')}. Nothing was changed"
             raise
-        say(f"No answer from here, but the cluster may reach it: {error.message}")
+        say(f"The endpoint does not respond from here, but the cluster may reach it: {error.message}")
 
 
 def _store(cluster: Cluster, secrets: Secrets) -> None:

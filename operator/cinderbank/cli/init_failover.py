@@ -99,7 +99,8 @@ def conclude(
         report(ended, arguments.output)
     if namespaces := {*failed, *(VolumeBackup(raw).metadata.namespace for raw in ended if not has_delivered(raw))}:
         say(
-            f"These namespaces are not fully protected: {format_names(sorted(namespaces))}. The same command tries again."
+            f"These namespaces are not fully protected: {format_names(sorted(namespaces))}."
+            " Run the same command to retry."
         )
         return FAILED
     say(

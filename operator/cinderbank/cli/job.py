@@ -72,10 +72,14 @@ def run(argv: Sequence[str]) -> NoReturn:
     Option("--result", type=Path, help="also write the last event to this file, in at most 4096 bytes"),
 )
 def job(arguments: argparse.Namespace) -> NoReturn:
-    """Run the transfer, check or collection that a job file describes. The operator starts this command.
+    """Run the transfer, check or garbage collection that a job file describes.
 
-    Progress and result go to stdout as lines of JSON. Exit code: 0 success, 65 permanent failure, 75 retry later,
-    130 terminated.
+    The operator starts this command. It writes its progress and result to stdout as
+    JSON lines. The exit code is 0 for success, 65 for a permanent failure, 75 for a
+    temporary failure, and 130 if the job was terminated.
+
+    Examples:
+      cinderbank job job.json --result /dev/termination-log
     """
     # The SDKs log every request at INFO, and its headers at DEBUG.
     logging.basicConfig(stream=sys.stderr, level=logging.WARNING)
@@ -149,7 +153,9 @@ def _bound(job: Job) -> None:
 
 
 def _end_late(seconds: float) -> None:
-    message = f"the job was not finished after {seconds / HOUR:.0f} h; check the speed of the cloud and the S3 store"
+    message = (
+        f"the job was not finished after {seconds / HOUR:.0f} h; check the speed of the cloud and the object store"
+    )
     tell(JobFailed("JobTooSlow", message, retryable=True))
     os._exit(TRY_AGAIN)
 

@@ -28,17 +28,20 @@ FOLLOW_PAUSES = 3
         "objects",
         nargs="*",
         metavar="OBJECT",
-        help="NAME or KIND/NAME; a volume stands for its newest backup or restore",
+        help="NAME or KIND/NAME; a volume name selects its newest backup or restore",
     ),
-    Option("-f", "--follow", action="store_true", help="go on until the backup or restore has ended"),
+    Option("-f", "--follow", action="store_true", help="stream the log until the backup or restore finishes"),
     Option("--since", type=moment, metavar="TIME", help="only lines from this time on, such as 2h"),
     Option("--tail", type=number(1, 1_000_000), metavar="N", help="only the last N lines"),
     *CLUSTER,
     OUTPUT,
 )
 def logs(arguments: argparse.Namespace) -> int:
-    """Show the Events of an object, what the operator has logged about it, and the log of its Job while that exists.
-    Without an object: the log of the operator. Who may not read the operator's Pods sees only the Events.
+    """Show the Events and logs of an object, or the log of the operator.
+
+    For an object, the output has its Events, the operator's log lines about it, and
+    the log of its Job while the Job exists. Without permission to read the
+    operator's Pods, you see only the Events.
 
     Examples:
       cinderbank logs db --follow

@@ -35,9 +35,9 @@ def run_of(raw: Raw) -> Run:
 def catalogue_state(bank: Raw) -> str:
     catalog = BackupBank(bank).status.catalog
     if catalog is None or catalog.last_sync_time is None:
-        return f"The catalogue of {title(bank)} is not complete yet."
+        return f"The catalog of {title(bank)} is not complete yet."
     return (
-        f"The catalogue has {catalog.recovery_points} of the {catalog.backups} backups that {title(bank)} had"
+        f"The catalog has {catalog.recovery_points} of the {catalog.backups} backups that {title(bank)} had"
         f" {age_of(catalog.last_sync_time)} ago."
     )
 
@@ -134,7 +134,7 @@ def next_step(raw: Raw, arguments: argparse.Namespace) -> str:
         )
     if is_reserved(raw):
         return (
-            f"The volume of {title(raw)} is reserved. Create the claim {ClaimRestore(raw).claim}, or let a sync do it."
+            f"The volume of {title(raw)} is reserved. Create the PVC {ClaimRestore(raw).claim}, or let GitOps sync it."
         )
     follow = f"{command(arguments, 'wait', title(raw))} shows the progress."
     if needs_attention(raw) and not run.status.outcome:

@@ -19,19 +19,28 @@ from cinderbank.config import LogFormat, LogLevel, SettingsError, load_settings
         "-n",
         dest="namespaces",
         metavar="NAMES",
-        help="comma separated namespaces to serve; all of the cluster when left out",
+        help="comma-separated namespaces to watch (default: all)",
     ),
     Option("--log-format", choices=get_args(LogFormat), help="format of the log"),
     Option("--log-level", choices=get_args(LogLevel), help="the lowest level to log"),
     Option("--listen-address", metavar="ADDRESS", help="address of /healthz, /readyz and /metrics"),
-    Option("--listen-port", metavar="PORT", help="port of the same; 0 selects any free one"),
+    Option("--listen-port", metavar="PORT", help="port of these endpoints; 0 selects a free port"),
 )
 def operator(arguments: argparse.Namespace) -> int:
-    """Watch VolumeBackups, VolumeRestores and BackupBanks and work on them.
-    In a Pod it uses the Pod's ServiceAccount, elsewhere KUBECONFIG.
+    """Run the operator.
 
-    Every setting is a CINDERBANK_ variable (docs/reference/settings.md); the options take precedence.
-    Exit code: 0 after SIGTERM or SIGINT, 64 for wrong settings, 1 when the watches broke.
+    It reconciles VolumeBackups, VolumeRestores, VolumeBackupPolicies, BackupBanks
+    and BankChecks, and maintains the RecoveryPoints. In a Pod it uses the Pod's
+    ServiceAccount, and elsewhere it uses KUBECONFIG.
+
+    Every setting is a CINDERBANK_ environment variable, and options take
+    precedence. See docs/reference/settings.md.
+
+    The exit code is 0 after SIGTERM or SIGINT, 64 for invalid settings, and 1 if
+    the watches fail.
+
+    Examples:
+      cinderbank operator --namespace shop,billing --log-format text
     """
     try:
         settings = load_settings(os.environ, **vars(arguments))

@@ -23,11 +23,11 @@ from cinderbank.runs.state import Phase
 
 BAR_CHARACTERS = 20
 _STAGES: dict[str, str] = {
-    SwapStage.RESERVED: "the volume is whole, and reserved for its claim",
+    SwapStage.RESERVED: "the volume is restored, and reserved for its PVC",
     SwapStage.COMMITTED: "the checks have passed",
     SwapStage.CLOSED: "stopping the Pods that use the old volume",
     SwapStage.STOPPED: "no Pod uses the old volume",
-    **dict.fromkeys(PUTTING_BACK, "putting the old volumes back"),
+    **dict.fromkeys(PUTTING_BACK, "reverting to the old volumes"),
 }
 """While a swap does not wait, its conditions only describe the phase."""
 

@@ -51,9 +51,9 @@ KEEP = (
         "--keep-within",
         type=_age,
         metavar="DURATION",
-        help="keep all that are at most this much older than the newest, such as 90d",
+        help="keep all backups that are at most this much older than the newest, such as 90d",
     ),
-    Option("--time-zone", type=_zone, metavar="ZONE", help="such as Europe/Paris; by default that of this machine"),
+    Option("--time-zone", type=_zone, metavar="ZONE", help="time zone, such as Europe/Paris (default: the local one)"),
 )
 
 

@@ -14,8 +14,10 @@ from cinderbank.client.retry import repeats_of
 
 @options(OBJECTS, SET, AGREEMENT, WAIT, TIMEOUT, *CLUSTER, OUTPUT)
 def retry(arguments: argparse.Namespace) -> int:
-    """Repeat failed or canceled backups and restores, as new objects with the same spec.
-    A restore that swaps volumes is repeated with its whole set.
+    """Retry failed or canceled backups and restores.
+
+    The command creates new objects with the same spec. If a restore is part of a
+    rollback, its whole set is retried.
 
     Examples:
       cinderbank retry backup/db-x7k2p --set transport=Raw --wait

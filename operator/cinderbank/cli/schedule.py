@@ -50,7 +50,7 @@ _NAME = text(lambda given: bool(re.fullmatch("[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?
 
 
 @options(
-    Option("volumes", nargs="*", metavar="VOLUME", help="name or id of a Cinder volume, or a pattern such as 'db-*'"),
+    Option("volumes", nargs="*", metavar="VOLUME", help="name or ID of a Cinder volume, or a pattern such as 'db-*'"),
     [
         Option(
             "-l",
@@ -58,31 +58,36 @@ _NAME = text(lambda given: bool(re.fullmatch("[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?
             was="--claims",
             type=typed_by(labels_in),
             metavar="LABELS",
-            help="the volumes of the claims with these labels, such as app=db",
+            help="back up the PVCs with these labels, such as app=db",
         ),
-        Option("--statefulset", metavar="NAME", help="the PVCs of this StatefulSet, also those of later replicas"),
+        Option("--statefulset", metavar="NAME", help="back up the PVCs of this StatefulSet, including future ones"),
     ],
-    names("--server", "all volumes of the Nova server with this name, id or pattern"),
-    pairs("--property", "NAME=VALUE", "the volumes that have all of these properties in Cinder"),
-    Option("--all-volumes", was="--all", action="store_true", help="every volume of the project, also later ones"),
-    names("--exclude", "leave out the volumes with this name, id or pattern", "VOLUME"),
-    Option("--name", type=_NAME, help="name of the policy; by default after what it selects"),
+    names("--server", "back up all volumes of the Nova server with this name, ID or pattern"),
+    pairs("--property", "NAME=VALUE", "back up the volumes that have all of these properties in Cinder"),
+    Option(
+        "--all-volumes",
+        was="--all",
+        action="store_true",
+        help="back up every volume of the project, including future ones",
+    ),
+    names("--exclude", "skip the volumes with this name, ID or pattern", "VOLUME"),
+    Option("--name", type=_NAME, help="name of the policy (default: derived from what it selects)"),
     [
         Option(
             "--daily-at",
             was="--at",
             type=typed_by(time_of_day),
             metavar="TIME",
-            help="run each day at this time; by default at 02:00",
+            help="run each day at this time (default: 02:00)",
         ),
-        Option("--cron", metavar="SCHEDULE", help="run at these times, such as '0 */6 * * *' or @hourly"),
+        Option("--cron", metavar="SCHEDULE", help="run on this cron schedule, such as '0 */6 * * *' or @hourly"),
     ],
     *KEEP,
     Option(
         "--rpo",
         type=duration,
         metavar="DURATION",
-        help="alert if the newest backup is older; by default 2h more than between two runs",
+        help="recovery point objective: alert if the newest backup is older (default: the time between runs plus 2h)",
     ),
     Option("--now", action="store_true", help="also start a run now"),
     SET,
@@ -92,22 +97,29 @@ _NAME = text(lambda given: bool(re.fullmatch("[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?
     *CLUSTER,
     Option(
         *OUTPUT.names,
-        **{**OUTPUT.how, "choices": ("table", "json", "yaml"), "help": "yaml prints the policy, and creates nothing"},
+        **{
+            **OUTPUT.how,
+            "choices": ("table", "json", "yaml"),
+            "help": "output format; yaml prints the policy without creating it",
+        },
     ),
 )
 def schedule(arguments: argparse.Namespace) -> int:
-    """Back up volumes regularly: create a VolumeBackupPolicy. Without a keep rule, all backups stay.
-    If the policy exists, change only what the options name, after asking.
+    """Schedule backups by creating or changing a VolumeBackupPolicy.
+
+    The --keep options set the retention. Without them, all backups are kept. If the
+    policy exists, the command asks for confirmation and changes only the settings
+    that you specify.
 
     Examples:
-      cinderbank schedule db --at 02:30 --keep-daily 7 --keep-weekly 4
+      cinderbank schedule db --daily-at 02:30 --keep-daily 7 --keep-weekly 4
       cinderbank schedule --statefulset db --keep-daily 7 --now
-      cinderbank schedule --claims app=db --cron @hourly --keep-within 2d -o yaml > policy.yaml
+      cinderbank schedule --selector app=db --cron @hourly --keep-within 2d -o yaml > policy.yaml
       cinderbank schedule --name db --set suspend=true --yes
     """
     if is_without_cluster(arguments.bank or ""):
         raise InvalidSpec(
-            "a policy needs a cluster. With a bank file, let cron run `backup` and `bank prune` (docs/bank-cli.md)"
+            "a policy needs a cluster. Without one, run `backup` and `bank prune` from cron (docs/bank-cli.md)"
         )
     selector = _selector(arguments)
     name = arguments.name or _name_for(arguments)
@@ -157,7 +169,7 @@ def _selector(arguments: argparse.Namespace) -> Raw:
         labels = labels_of_stateful_set(cluster_of(arguments), stateful_set)
     found = merged(found, {"persistentVolumeClaims": labels and {"matchLabels": labels}})
     if arguments.all and found:
-        raise InvalidSpec("give --all or names, not both")
+        raise InvalidSpec("specify --all-volumes or names, not both")
     return {"volumeNames": ["*"]} if arguments.all else found
 
 
@@ -166,7 +178,7 @@ def _name_for(arguments: argparse.Namespace) -> str:
     first = "all" if arguments.all else next(iter((*arguments.volumes, *arguments.server, *values)), None)
     first = vars(arguments).get("statefulset") or first
     if first is None:
-        raise InvalidSpec("name what to back up, or give --all; `cinderbank schedule --help` has examples")
+        raise InvalidSpec("name what to back up, or use --all-volumes; `cinderbank schedule --help` has examples")
     return str(new(VOLUME_BACKUP_POLICY, first, {})["metadata"]["generateName"]).rstrip("-")
 
 
@@ -189,7 +201,9 @@ def _with_options(spec: Raw, arguments: argparse.Namespace) -> Raw:
 
 def _new(selector: Raw, backend: InCluster | None, arguments: argparse.Namespace) -> Raw:
     if not selector:
-        raise InvalidSpec(f"there is no policy {arguments.name}; name what a new one backs up, or give --all")
+        raise InvalidSpec(
+            f"there is no policy {arguments.name}; to create it, name what to back up, or use --all-volumes"
+        )
     bank = backend.bank_name if backend else arguments.bank or "main"
     credentials = backend.credentials if backend else arguments.credentials or credentials_named("openstack")
     spec = policy_spec(selector, _cron(arguments) or NIGHTLY, zone_of(arguments), {}, bank, credentials)
@@ -220,7 +234,7 @@ def _print_yaml(name: str, selector: Raw, arguments: argparse.Namespace) -> int:
     except InvalidSpec:
         if any(vars(arguments)[each] for each in OF_CLUSTER[1:]):
             raise
-        say("There is no kubeconfig. Check the names of bank and Secret, or give --bank and --credentials.")
+        say("There is no kubeconfig. Check the names of the bank and the Secret, or use --bank and --credentials.")
         backend = None
     body = policy_body(name, _new(selector, backend, arguments))
     next_runs(body["spec"], datetime.now(UTC))
@@ -256,7 +270,7 @@ def _show(body: Raw, runs: list[datetime], named: Named) -> None:
         ("Next runs:", "none, as it is suspended" if spec.suspend else ", ".join(f"{it:%a %Y-%m-%d %H:%M %Z}" for it in runs)),
         ("Time zone:", spec.time_zone),
         ("Keeps:", retention_in_words(spec.retention) + "; --keep-daily and others limit them" * (not spec.retention.has_rules)),
-        ("Too old after:", spec.rpo),
+        ("RPO:", spec.rpo),
     ], width=WIDTH)  # fmt: skip
 
 

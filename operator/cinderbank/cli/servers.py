@@ -62,7 +62,7 @@ def _named(servers: Sequence[ServerFacts], name: str) -> ServerFacts:
     if not found:
         raise SourceGone(f"the project has no server {name!r}; `openstack server list` shows its servers")
     if len(found) > 1:
-        raise InvalidSpec(f"several servers are called {name!r}; give an id: {', '.join(each.id for each in found)}")
+        raise InvalidSpec(f"several servers are named {name!r}; specify an ID: {', '.join(each.id for each in found)}")
     return found[0]
 
 
@@ -125,7 +125,7 @@ class ServerRestore(ServerPlanner):
             with connected(self._cloud()) as connection:
                 creator = ServerCreator(connection)
                 server_id, status = creator.create(server, volume_ids), "BUILD"
-                say(f"Nova is building server {server.name} with the id {server_id}.")
+                say(f"Nova is building server {server.name} with the ID {server_id}.")
                 deadline = time.monotonic() + BUILD_SECONDS
                 while status == "BUILD" and time.monotonic() < deadline:
                     time.sleep(POLL_SECONDS)

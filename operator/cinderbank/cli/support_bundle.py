@@ -16,15 +16,20 @@ from cinderbank.cli.output.formats import print_json, say
 from cinderbank.client.diagnostics.support_bundle import collect
 
 
-@options(
-    Option("file", nargs="?", help="the .tar.gz to create; by default one with the time in its name"), *CLUSTER, OUTPUT
-)
+@options(Option("file", nargs="?", help="the .tar.gz to create (default: a name with a timestamp)"), *CLUSTER, OUTPUT)
 def support_bundle(arguments: argparse.Namespace) -> int:
-    """Write one file for a bug report: the findings of doctor, the objects and
-    Events of the namespace, and the Pods and logs of the operator.
+    """Collect diagnostics for a bug report in one archive.
 
-    It has no Secrets, tags, descriptions, metadata of volumes, or commands of hooks.
-    It has names, ids and addresses; in the logs also those of other namespaces."""
+    The archive contains the findings of `cinderbank doctor`, the objects and Events
+    of the namespace, and the Pods and logs of the operator.
+
+    It does not contain Secrets, tags, descriptions, volume metadata or hook
+    commands. It does contain names, IDs and addresses, and the logs include those
+    of other namespaces.
+
+    Examples:
+      cinderbank support-bundle bundle.tar.gz -n shop
+    """
     path = arguments.file or time.strftime("cinderbank-support-%Y%m%d-%H%M%S.tar.gz")
     files = collect(cluster_of(arguments))
     with open(path, "xb", opener=partial(os.open, mode=0o600)) as file, tarfile.open(None, "w:gz", file) as archive:
@@ -33,7 +38,7 @@ def support_bundle(arguments: argparse.Namespace) -> int:
             member.size, member.mtime = len(content), int(time.time())
             archive.addfile(member, io.BytesIO(content))
     for line in files.get("missing.txt", "").splitlines():
-        say(f"Left out: {line}")
+        say(f"Skipped: {line}")
     if arguments.output == "json":
         print_json({"file": path, "members": list(files)})
     else:

@@ -19,14 +19,14 @@ def read_as_of(given: str) -> datetime:
 
 
 AS_OF_HELP = (
-    f"take the newest backup up to this time: {TIME_EXAMPLES}. Without a zone it is local time; a day alone"
-    " means its end"
+    f"use the newest backup up to this time, such as {TIME_EXAMPLES}. The default time zone is the local one,"
+    " and a date without a time means the end of that day"
 )
 AT = Option(
     "--bucket-time",
     was="--at",
     type=moment,
     metavar="TIME",
-    help="read the bank as it was at this time, from the versions in its bucket; `cinderbank bank history` finds the time."
-    " A date without a zone is in UTC",
+    help="read a point-in-time view of the versioned bucket, for example from before an attack;"
+    " `cinderbank bank history` suggests a time. A date without a time zone is in UTC",
 )

@@ -27,14 +27,19 @@ from cinderbank.ui.server import Server
 
 
 @options(
-    Option("--port", type=int, default=0, help="the port on 127.0.0.1; by default a free one"),
-    Option("-n", "--namespace", help="show only this namespace; by default all, or that of the context"),
+    Option("--port", type=int, default=0, help="the port on 127.0.0.1 (default: a free one)"),
+    Option("-n", "--namespace", help="show only this namespace (default: all, or that of the context)"),
     *CLUSTER[1:],
 )
 def ui(arguments: argparse.Namespace) -> int:
-    """Serve a web page on localhost that shows volumes, backups and problems, and acts on them.
+    """Serve the web UI on localhost, to view and manage volumes and backups.
 
-    The page has the rights of your kubeconfig. It shows all namespaces if you may list them.
+    The web UI has the permissions of your kubeconfig. It shows all namespaces if
+    you are allowed to list them.
+
+    Examples:
+      cinderbank ui
+      cinderbank ui --port 8080 -n shop
     """
     page = Actions(cluster_of(arguments), everywhere=not arguments.namespace)
     machine, downloads = Appliance(partial(open_volume, arguments)), Downloads()
@@ -67,15 +72,15 @@ def open_volume(arguments: argparse.Namespace, source: Source) -> Iterator[Volum
                 pass
         except Forbidden as error:
             raise Forbidden(
-                f"To read files you need the right to get the Secrets of {title}, which `view` and `cinderbank-edit` do"
-                f" not give. {error.message}"
+                f"To read files you need permission to get the Secrets of {title}, which `view` and `cinderbank-edit`"
+                f" do not grant. {error.message}"
             ) from None
         try:
             bank = stack.enter_context(open_bank(place, writes=True))
         except Unavailable as error:
             raise Unavailable(
-                f"The store of {title} cannot be reached from the machine on which `cinderbank ui` runs. Run the command"
-                f" where it can, or restore the volume. {error.message}"
+                f"The object store of {title} cannot be reached from the machine on which `cinderbank ui` runs."
+                f" Run the command on a machine with access, or restore the volume. {error.message}"
             ) from None
         yield stack.enter_context(opened(bank, open_backup(bank, BackupId(source.backup_id), source.site)))
 

@@ -12,6 +12,10 @@ from cinderbank.config import installed_version
 # An alias may put the options of the cluster before every command.
 @options(*(Option(*each.names, help=argparse.SUPPRESS) for each in CLUSTER))
 def version(arguments: argparse.Namespace) -> int:
-    """Print the version."""
+    """Print the version.
+
+    Examples:
+      cinderbank version
+    """
     print(f"cinderbank {installed_version()}")
     return OK

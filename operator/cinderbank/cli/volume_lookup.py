@@ -39,8 +39,8 @@ def resolved(backend: Backend, command: str, names: Sequence[str]) -> Named:
     if is_verb and not found.get(names[0]):
         instead = _INSTEAD[names[0]] or command
         raise InvalidSpec(
-            f"the command {command} takes volumes, and {names[0]!r} is none that it knows; did you mean"
-            f" `cinderbank {instead}`? Give a volume of that name by its id"
+            f"the command {command} takes volumes, and {names[0]!r} is not a known volume; did you mean"
+            f" `cinderbank {instead}`? If a volume has that name, specify its ID"
         )
     known = [each.name for each in project.volumes] if project else []
     problems = {name: _problem(name, some, known) for name, some in found.items() if len(some) != 1}
@@ -54,7 +54,7 @@ def project_if_reachable(backend: Backend) -> Project | None:
     except CinderbankError as error:
         if backend.is_local:
             raise
-        say(f"The cloud cannot be asked from here, so only the operator looks for volumes: {error.message}")
+        say(f"The cloud cannot be queried from here, so the operator will look up the volumes: {error.message}")
         return None
 
 
@@ -68,7 +68,7 @@ def _problem(name: str, found: Sequence[VolumeFacts], known: Sequence[str]) -> P
     if found:
         ids = (f"{it.id} ({origin})" if (origin := restored_text(it.metadata)) else it.id for it in found[:5])
         message = f"{len(found)} volumes have the name {name!r}: {', '.join(ids)}"
-        return Problem("VolumeNameAmbiguous", message, "", "Give the id of the volume.")
+        return Problem("VolumeNameAmbiguous", message, "", "Specify the ID of the volume.")
     alike = "".join(f" Did you mean {each!r}?" for each in difflib.get_close_matches(name[:255], known, 1))
     action = f"Check the name, and that this is the project of the volume.{alike}"
     return Problem("VolumeNotFound", f"the project has no volume {name!r}", "", action)

@@ -11,7 +11,12 @@ from cinderbank.cli.command import CLUSTER, OUTPUT, options
 
 @options(OBJECTS, TIMEOUT, *LOCAL, *CLUSTER, OUTPUT)
 def wait(arguments: argparse.Namespace) -> int:
-    """Show the progress of backups and restores until they have ended.
-    Unlike --wait, it keeps waiting while you correct a problem."""
+    """Show the progress of backups and restores until they finish.
+
+    Unlike the --wait option, this command keeps waiting while you fix a problem.
+
+    Examples:
+      cinderbank wait backup/db-x7k2p --timeout 30m
+    """
     with backend_of(arguments) as backend:
         return backend.wait(arguments.objects)

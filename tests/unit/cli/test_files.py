@@ -61,12 +61,12 @@ def test_the_backup_is_chosen_as_for_a_restore(files, made):
         (["uploads"], other),
     ):
         assert f"Backup {backup_id} of" in files("ls", *words)
-    assert "no backup is of claim/none" in files("ls", "--claim", "none")
+    assert "there is no backup of claim/none" in files("ls", "--claim", "none")
     said = files("ls", "none", "--as-of", "1h")
     assert "none: no backup matches" in said and not re.search("spec|VolumeRestore|asOf|selector", said)
     made("pvc-2", "blog/data")
     assert "give blog/data or shop/data" in files("ls", "--claim", "data", code=64)
-    assert "is one backup" in files("ls", old, "--as-of", "2h", code=64)
+    assert "is a specific backup" in files("ls", old, "--as-of", "2h", code=64)
     assert "needs a cluster" in files("ls", "backup/db", code=64)
 
 
@@ -131,7 +131,7 @@ def test_a_luks_container_is_refused_at_once(files, made):
         (["db", "/etc/bank.yaml"], "never overwritten"),
         (["db", "/a", "--tar", "bank.yaml"], "never overwritten"),
         (["db", "/a", "--tar", "no/a.tar"], "does not exist"),
-        (["db", "/a", "--to", "bank.yaml"], "no folder"),
+        (["db", "/a", "--to", "bank.yaml"], "not a directory"),
         (["db", "/a", "/b", "--to", "-"], "for one file"),
     ],
 )

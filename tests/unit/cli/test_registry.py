@@ -4,13 +4,15 @@ from __future__ import annotations
 
 import inspect
 import os
+import shlex
 import subprocess
 import sys
+from itertools import takewhile
 
 import pytest
 
 from cinderbank.cli import main, registry
-from cinderbank.cli.command import options_of, parser_of
+from cinderbank.cli.command import options_of, parse, parser_of
 from cinderbank.cli.exit_codes import exit_code
 from cinderbank.cli.help_cache import cached_help
 from cinderbank.errors import InvalidSpec
@@ -51,13 +53,13 @@ def test_a_name_may_begin_with_a_dash_after_two_dashes(tmp_path, monkeypatch):
 
 @pytest.mark.parametrize(
     ("name", "unneeded"),
-    [("job", "kopf kubernetes openstack"), ("bank ls", "kopf kubernetes openstack"), ("restore", "kopf openstack")],
+    [("job", "kopf kubernetes openstack"), ("bank list", "kopf kubernetes openstack"), ("restore", "kopf openstack")],
 )
 def test_a_command_imports_only_what_it_needs(name, unneeded):
     code = f"import sys; from cinderbank.cli import table; table.load({name!r}); print(*sys.modules)"
     path = os.pathsep.join(filter(None, sys.path))
     loaded = subprocess.check_output([sys.executable, "-c", code], env={"PYTHONPATH": path}, text=True).split()
-    others = {f"cinderbank.cli.{registry.COMMANDS[each].module}" for each in RUNNABLE if each != name}
+    others = {f"cinderbank.cli.{registry.COMMANDS[each].module}" for each in registry.documented() if each != name}
     assert {*unneeded.split(), *others}.isdisjoint(loaded)
 
 
@@ -90,7 +92,7 @@ def test_the_stored_help_is_that_of_the_command(name):
 
 
 def test_what_changes_something_has_a_dry_run_and_takes_yes():
-    verbs = ["init", "backup", "restore", "schedule", "delete", "retry", "cancel"]
+    verbs = ["init", "backup", "restore", "rollback", "schedule", "delete", "retry", "cancel"]
     for name in (
         *verbs,
         *(f"bank {each}" for each in ("delete", "prune", "gc", "repair", "copy", "key add", "key remove")),
@@ -98,3 +100,32 @@ def test_what_changes_something_has_a_dry_run_and_takes_yes():
         assert {"--dry-run", "--yes", "-y"} <= {
             flag for each in options_of(registry.load(name)) for flag in each.names
         }, name
+
+
+def test_the_help_begins_with_the_everyday_commands(capsys):
+    assert ended("--help") == 0
+    commands = [line.split()[0] for line in capsys.readouterr().out.splitlines() if line.startswith("  ")]
+    assert commands[:4] == ["backup", "restore", "rollback", "schedule"]
+
+
+@pytest.mark.parametrize("name", [*registry.GROUPS, *registry.documented()])
+def test_every_help_has_examples_that_parse(name, bank_file, capsys):
+    assert ended(*name.split(), "--help") == 0
+    examples = capsys.readouterr().out.partition("\nExamples:\n")[2].partition("\n\n")[0]
+    commands = [line.partition("cinderbank ")[2] for line in examples.splitlines() if "cinderbank " in line]
+    assert commands
+    for command in commands:
+        assert command.startswith(name)
+        words = shlex.shlex(command, posix=True, punctuation_chars=True)
+        words.whitespace_split = True
+        line = registry.split(list(takewhile(lambda word: word not in ("|", ">", "&", ")"), words)))
+        function = registry.load(line.name)
+        parse(line.name, function, line.arguments)
+        current = {flag for each in options_of(function) for flag in each.names if flag != each.was}
+        assert {word for word in line.arguments if word.startswith("--")} <= current
+    assert capsys.readouterr().err == ""
+
+
+@pytest.mark.parametrize("name", registry.documented())
+def test_every_argument_has_a_help_text(name):
+    assert [each.names for each in options_of(registry.load(name)) if not each.how.get("help")] == []

@@ -185,7 +185,7 @@ class InCluster:
                 say(f"{title(raw)} is already {outcome.phase}")
             elif why is TooLate.SWAPPING:
                 undo = command(self._arguments, "rollback", "--undo", title(raw))
-                say(f"{title(raw)} cannot be canceled any more, as Pods may use the new volumes. {undo} goes back.")
+                say(f"{title(raw)} cannot be canceled any more, as Pods may use the new volumes. {undo} reverts it.")
                 code = FAILED
             else:
                 say(f"{title(raw)} {'would be' if is_dry else 'is being'} canceled")
@@ -256,7 +256,8 @@ def _states(
         if not arguments.timeout and time.monotonic() - changed_at > limit:
             doctor = command(arguments, "doctor")
             say(
-                f"Nothing has changed for {timedelta(seconds=limit)}, so this command ends. {doctor} checks the operator."
+                f"Nothing has changed for {timedelta(seconds=limit)}, so this command exits."
+                f" {doctor} checks the operator."
             )
             return
         if time.monotonic() > deadline:

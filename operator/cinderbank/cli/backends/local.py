@@ -70,14 +70,14 @@ class Local:
     """Implements `Backend`. It opens cloud and bank when they are first needed, so wrong arguments create no bank."""
 
     is_local = True
-    bank_name, credentials, namespace, listing_command = BANK, CREDENTIALS, "", "cinderbank bank ls"
+    bank_name, credentials, namespace, listing_command = BANK, CREDENTIALS, "", "cinderbank bank list"
 
     def __init__(self, arguments: argparse.Namespace) -> None:
         """Raises InvalidSpec for an option that needs a cluster."""
         for option in ("claim", "to_claim", "credentials", "namespace", "context", "kubeconfig"):
             if vars(arguments).get(option):
                 flag = {"claim": "--pvc", "to_claim": "--to-pvc"}.get(option, f"--{option}")
-                raise InvalidSpec(f"{flag} needs a cluster, and cannot be used with a bank file")
+                raise InvalidSpec(f"{flag} needs a cluster, and cannot be used with a bank configuration file")
         self._arguments, self._stack = arguments, ExitStack()
         self._opened: tuple[Site, RunFolder] | None = None
         self._earlier: list[FileRecords] | None = None
@@ -89,7 +89,7 @@ class Local:
     def _file(self) -> BankFile:
         if not (given := self._arguments.bank or os.environ.get(FILE_VARIABLE)):
             raise InvalidSpec(
-                f"--cloud and --clouds are for work without Kubernetes; add --bank FILE, or set {FILE_VARIABLE}"
+                f"--os-cloud and --clouds-file apply only without Kubernetes; add --bank FILE, or set {FILE_VARIABLE}"
             )
         return BankFile.read(file_or_url(str(given)))
 
@@ -136,7 +136,9 @@ class Local:
             except (Forbidden, StoreFull) as error:
                 if backs_up:
                     raise
-                say(f"Warning: the bank is only read, so delete no backup meanwhile: {error.message}.")
+                say(
+                    f"Warning: the bank is opened read-only, so do not delete backups while this runs: {error.message}."
+                )
                 site.bank.read_only = True
                 site = replace(site, access=replace(site.access, bank=self._file.for_job(site.bank)))
                 self._opened = site, folder
@@ -159,7 +161,7 @@ class Local:
         return {}
 
     def server_backups(self, names: Sequence[str]) -> dict[str, Raw]:
-        raise InvalidSpec("backup --server needs a cluster, which takes the snapshots together; or name the volumes")
+        raise InvalidSpec("backup --server needs a cluster to coordinate the snapshots; without one, name the volumes")
 
     def volumes(self, site: str | None) -> list[tuple[str, str]]:
         return from_bank.volumes_in_bank(self._bank, site)
@@ -193,7 +195,7 @@ class Local:
     def require_writable(self, spec: Raw) -> None:
         if self._file.read_only or self._file.at:
             has = "`at`" if self._file.at else "readOnly: true"
-            raise InvalidSpec(f"the bank file has {has}; remove that to back up", reason="BankReadOnly")
+            raise InvalidSpec(f"the bank configuration file has {has}; remove that to back up", reason="BankReadOnly")
 
     def prepare(self, kind: str) -> None:
         """Tests the store, and cleans up after earlier commands. The first backup creates the bank."""
@@ -258,7 +260,8 @@ def _named(folder: RunFolder, names: Sequence[str]) -> list[FileRecords]:
     runs = folder.take(lambda run: run.name in wanted)
     if missing := wanted - {run.name for run in runs}:
         raise SourceGone(
-            f"this cloud and bank have no interrupted run {min(missing)!r}: it has ended, or another command works on it"
+            f"this cloud and bank have no interrupted backup or restore {min(missing)!r}: it has finished, or"
+            " another command is working on it"
         )
     return runs
 

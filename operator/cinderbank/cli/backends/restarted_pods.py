@@ -39,7 +39,7 @@ def wait_for_pods(cluster: Cluster, completed: Sequence[Raw], arguments: argpars
             say(f"The Pods are ready again: {format_names(list(found))}." if found else "No Pod uses these PVCs.")
             return OK
         if time.monotonic() > deadline:
-            say(f"The volumes are swapped, but the Pods are not ready: {missing}. `kubectl describe` shows why.")
+            say(f"The volumes were replaced, but the Pods are not ready: {missing}. `kubectl describe` shows why.")
             say(f"{command(arguments, 'wait', *titles.values())} waits for them again.")
             return TRY_AGAIN
         if missing != shown:

@@ -31,13 +31,13 @@ def _seconds(given: str) -> float:
     return duration(given).total_seconds()
 
 
-WAIT = Option("-w", "--wait", action="store_true", help="show the progress until each has ended or needs you")
+WAIT = Option("-w", "--wait", action="store_true", help="show progress until the work finishes or needs attention")
 TIMEOUT = Option("--timeout", type=_seconds, metavar="DURATION", help="stop waiting after this time, such as 30m")
 BANK = Option(
     "--bank",
     metavar="BANK",
-    help="the BackupBank; by default the only one, or main. With a bank file such as bank.yaml, a directory such as"
-    " ./backups, or s3://BUCKET/PREFIX, the command works without Kubernetes (docs/bank-cli.md)",
+    help="name of the BackupBank (default: the only one, or main). With a bank configuration file such as bank.yaml,"
+    " a directory such as ./backups, or s3://BUCKET/PREFIX, the command works without Kubernetes (docs/bank-cli.md)",
 )
 CLOUD = (
     Option(
@@ -45,17 +45,21 @@ CLOUD = (
         was="--clouds",
         type=Path,
         metavar="FILE",
-        help="with a bank file: clouds.yaml, if it is not in a usual place",
+        help="without Kubernetes: path of clouds.yaml (default: the standard locations)",
     ),
     Option(
         "--os-cloud",
         was="--cloud",
         metavar="NAME",
-        help="with a bank file: the cloud; by default OS_CLOUD, a sourced openrc, or the only one",
+        help="without Kubernetes: the cloud in clouds.yaml (default: OS_CLOUD, a sourced openrc, or the only cloud)",
     ),
 )
 LOCAL = (
-    Option("--bank", metavar="FILE", help="the bank file, directory or URL, for work that began without Kubernetes"),
+    Option(
+        "--bank",
+        metavar="FILE",
+        help="the bank configuration file, directory or URL, for work that was started without Kubernetes",
+    ),
     AT,
     *CLOUD,
 )
@@ -105,8 +109,9 @@ def refuse_at_in_cluster(arguments: argparse.Namespace) -> None:
     """Raises InvalidSpec."""
     if (at := vars(arguments).get("at")) and not is_local(arguments):
         raise InvalidSpec(
-            "in a cluster, --at belongs to the BackupBank. Create a second one for the bucket with `cinderbank init --bank"
-            f" before --at {shown(at)} ...`, and give --bank before here (docs/stolen-keys.md). --as-of selects an older backup"
+            "in a cluster, --bucket-time is a setting of the BackupBank. Create a second BackupBank for the bucket with"
+            f" `cinderbank init --bank before --bucket-time {shown(at)} ...`, and add --bank before to this command"
+            " (docs/stolen-keys.md). --as-of selects an older backup"
         )
 
 
@@ -119,7 +124,10 @@ def _has_backup_bank(arguments: argparse.Namespace) -> bool:
         error.message += f'. To work without the cluster, add --bank "${FILE_VARIABLE}"'
         raise
     if found:
-        say(f"Namespace {cluster.namespace} has a BackupBank, so {FILE_VARIABLE} is not used; --bank FILE would be.")
+        say(
+            f"Namespace {cluster.namespace} has a BackupBank, so {FILE_VARIABLE} is not used."
+            " To use it, add --bank FILE."
+        )
     return found
 
 

@@ -18,23 +18,23 @@ from cinderbank.facts import VolumeId
 
 
 def volume_id(given: str) -> str:
-    return text(layout.is_uuid, "volume id (a UUID)")(given.lower())
+    return text(layout.is_uuid, "volume ID (a UUID)")(given.lower())
 
 
-BACKUP_ID = text(layout.is_backup_id, "backup id (26 letters and digits)")
+BACKUP_ID = text(layout.is_backup_id, "backup ID (26 letters and digits)")
 
-KEY_ID = text(layout.is_kek_id, "key id (16 hex digits, as shown by `key ls`)")
+KEY_ID = text(layout.is_kek_id, "key ID (16 hex digits, as shown by `key list`)")
 
 DEFAULT_WORKERS = max(4, os.cpu_count() or 1)
 """Without --workers, an export reads about so many chunks at once from a store nearby."""
-BACKUP = Option("backup", type=BACKUP_ID, metavar="BACKUP_ID")
-BACKUPS = Option("backup", type=BACKUP_ID, metavar="BACKUP_ID", nargs="+")
-SITE = Option("--site", type=SITE_NAME, help="site that wrote the backup; needed when several sites have this id")
+BACKUP = Option("backup", type=BACKUP_ID, metavar="BACKUP_ID", help="ID of the backup")
+BACKUPS = Option("backup", type=BACKUP_ID, metavar="BACKUP_ID", nargs="+", help="ID of a backup")
+SITE = Option("--site", type=SITE_NAME, help="site that wrote the backup; needed when several sites have this ID")
 WORKERS = Option(
     "--workers",
     type=number(1, 64),
     metavar="1..64",
-    help="number of chunks to read in parallel (default: more for a store that is far away)",
+    help="number of chunks to read in parallel (default: adapts to the latency of the object store)",
 )
 RUN = Option("--run", "-y", "--yes", action="store_true", help="make the changes; without it nothing is written")
 RUN_OR_NOT = [DRY_RUN, RUN]
@@ -42,7 +42,7 @@ VOLUME = Option(
     "--volume",
     type=text(bool, "name of a volume"),
     metavar="VOLUME",
-    help="only backups of the volume with this name, id or claim",
+    help="only backups of the volume with this name, ID or PVC",
 )
 FILTER = (
     Option("--site", type=SITE_NAME, help="only backups of this site"),
@@ -51,8 +51,8 @@ FILTER = (
         "--since",
         type=moment,
         metavar="TIME",
-        help=f"only backups started at or after this time: {TIME_EXAMPLES}. A date without a zone is in UTC; a day alone"
-        " means its beginning",
+        help=f"only backups started at or after this time, such as {TIME_EXAMPLES}. A date without a time zone is in"
+        " UTC, and a date without a time means the start of that day",
     ),
     Option("--until", type=moment, metavar="TIME", help="only backups started before this time"),
 )
@@ -66,9 +66,9 @@ def volumes_of(bank: StoredBank, given: str, site: str | None) -> list[VolumeId]
 
 def filters_of(arguments: argparse.Namespace, bank: StoredBank) -> list[Filter]:
     """Returns one for each volume that --volume names, and says how the times were understood. Raises SourceGone."""
-    for word, limit in (("from", arguments.since), ("before", arguments.until)):
+    for word, limit in (("since", arguments.since), ("before", arguments.until)):
         if limit:
-            print(f"Only backups begun {word} {told(limit)}.", file=sys.stderr)
+            print(f"Only backups started {word} {told(limit)}.", file=sys.stderr)
     volumes = [None] if arguments.volume is None else volumes_of(bank, arguments.volume, arguments.site)
     return [Filter(arguments.site, each, arguments.since, arguments.until) for each in volumes]
 
@@ -80,5 +80,7 @@ def filter_of(arguments: argparse.Namespace, bank: StoredBank | None = None) -> 
     first, *others = filters_of(arguments, bank)
     if others:
         ids = ", ".join(str(each.volume_id) for each in (first, *others[:9]))
-        raise InvalidSpec(f"--volume {arguments.volume!r} names {len(others) + 1} volumes; give one of the ids: {ids}")
+        raise InvalidSpec(
+            f"--volume {arguments.volume!r} names {len(others) + 1} volumes; specify one of the IDs: {ids}"
+        )
     return first

@@ -30,13 +30,13 @@ from cinderbank.ports.jobs import CheckProgress
 MAX_TOLD_RANGES = 100
 MAX_TOLD_FLAWS = 1000
 WAY_OUT = (
-    "damaged: `cinderbank bank repair --run` repairs seals and manifests, and the next backup of the volume stores lost"
-    " chunks again. `cinderbank bank export BACKUP_ID FILE --salvage` writes what is left; `cinderbank bank delete"
-    f" BACKUP_ID --yes` deletes the backup. {SEE_THE_PAST}"
+    "damaged: `cinderbank bank repair --run` repairs commit records and manifests, and the next backup of the volume"
+    " stores lost chunks again. `cinderbank bank export BACKUP_ID FILE --salvage` writes what is left;"
+    f" `cinderbank bank delete BACKUP_ID --yes` deletes the backup. {SEE_THE_PAST}"
 )
 IN_THE_PAST = (
-    "This is the bank as it was, so repair nothing. Backups that are ok can be restored. For the others,"
-    " `cinderbank bank history` may have another time."
+    "This is a point-in-time view, so do not repair anything. Intact backups can be restored. For the others,"
+    " `cinderbank bank history` may suggest another time."
 )
 
 
@@ -58,33 +58,48 @@ def _level(text: str) -> tuple[Level, float]:
 @options(
     *FILTER,
     Option("backup", type=BACKUP_ID, metavar="BACKUP_ID", nargs="?", help="check only this backup"),
-    Option("--level", type=_level, default=(Level.EXISTENCE, 100.0), help="default: existence"),
+    Option(
+        "--level", type=_level, default=(Level.EXISTENCE, 100.0), help="how thoroughly to check (default: existence)"
+    ),
     Option("--seed", type=int, help="for a sample: the same seed selects the same chunks (default: random)"),
     WORKERS,
     Option("--ok", action="store_true", help="also list the backups without damage"),
     Option(
         "--forget-difference",
         action="store_true",
-        help="read all of BACKUP_ID, and take back what restore drills have reported if it is whole",
+        help="read all of BACKUP_ID, and clear the differences that drills have reported if it is intact",
         successor="use `cinderbank bank check BACKUP_ID --level full`",
     ),
     AT,
     *BANK_AND_OUTPUT,
 )
 def check(arguments: argparse.Namespace) -> int:
-    """Check whether backups are complete and undamaged.
+    """Verify that backups are complete and undamaged.
 
-    LEVEL is one of
-      manifest   seal, manifest and index of each backup, hashes compared
-      existence  also that every chunk exists, is not archived and has its key (mostly one LIST per 1000 chunks)
-      sample=N%  also the content of N percent of the chunks
-      full       also the content of all chunks: reads every stored byte once
-    Every level also compares both copies of each small object, and finds lost seals and rolls:
-    `cinderbank bank repair` repairs these. Locks are checked too: those of all chunks at level full, else of a sample.
-    Exit code 1: damage was found; 2: something could not be checked.
-    Damage is recorded in the bank, unless it is read-only: the backup is shown as Degraded, and the next backup of
-    the volume stores the damaged chunks again. A later check that finds no damage removes the record; for a backup
-    that a restore drill reported, only level full does.
+    Each LEVEL includes the checks of the previous one:
+
+      manifest   Verifies the commit record, manifest and index of each backup.
+      existence  Checks that every chunk exists, is not archived and has its key.
+                 This usually takes one LIST request per 1000 chunks.
+      sample=N%  Verifies the content of N percent of the chunks.
+      full       Verifies all chunks, which reads every stored byte once.
+
+    Every level also compares the two copies of each metadata object, and finds lost
+    commit records and deletion records, which `cinderbank bank repair` can repair.
+    S3 Object Lock is checked for all chunks at level full, and for a sample at the
+    other levels.
+
+    Damage is recorded in the bank, unless the bank is read-only. The backup is then
+    shown as Degraded, and the next backup of the volume stores the damaged chunks
+    again. A later check that finds no damage removes the record. If a drill
+    reported the damage, that check must have level full.
+
+    The exit code is 1 if damage was found, and 2 if something could not be checked.
+
+    Examples:
+      cinderbank bank check --bank bank.yaml
+      cinderbank bank check --level sample=5%
+      cinderbank bank check 01JD8X4V7Q2M5N9R3T6W0YZABC --level full
     """
     if arguments.forget_difference and arguments.backup is None:
         raise InvalidSpec("--forget-difference needs a BACKUP_ID")
@@ -118,7 +133,7 @@ def check(arguments: argparse.Namespace) -> int:
             print()
         _print_tally(checker, flaws)
         if forgotten:
-            print(f"{forgotten['forgotten']} differences forgotten that drills had found in {arguments.backup}")
+            print(f"{forgotten['forgotten']} differences cleared that drills had found in {arguments.backup}")
     if tally.damaged or tally.flaws:
         return DAMAGED
     return UNCHECKED if tally.unchecked or tally.flaws_unchecked or checker.ledger.unreadable else OK

@@ -43,23 +43,29 @@ from cinderbank.transfer.progress import ProgressMeter
     Option(
         "--allow-plain",
         action="store_true",
-        help="allow to copy encrypted backups into a bank without keys, where they are readable for everybody",
+        help="allow copying encrypted backups into an unencrypted bank, where they can be read without a key",
     ),
     Option(
         "--new-id",
         action="store_true",
-        help="give each copy a new id: needed when the backup was deleted or interrupted in the target bank",
+        help="give each copy a new ID: needed when the backup was deleted or interrupted in the target bank",
     ),
     AGREEMENT,
     AT,
     *BANK_AND_OUTPUT,
 )
 def copy(arguments: argparse.Namespace) -> int:
-    """Copy complete backups from one bank into another, encrypted with the keys of the target bank.
+    """Copy complete backups into another bank.
 
-    A copy belongs to the site that wrote the backup, so --to must have that site; a directory needs none. Existing
-    copies are compared and not copied again; interrupted ones are resumed. The exit code is 0 when all backups are
-    copied.
+    The copies are encrypted with the keys of the target bank. A copy belongs to the
+    site that wrote the backup, so the target must be configured with that site. A
+    directory does not need a site.
+
+    Existing copies are compared instead of being copied again, and interrupted
+    copies are resumed. The exit code is 0 if all backups are copied.
+
+    Examples:
+      cinderbank bank copy 01JD8X4V7Q2M5N9R3T6W0YZABC --from bank.yaml --to offsite.yaml
     """
     if arguments.dry_run:
         return _show(arguments)

@@ -21,9 +21,13 @@ from cinderbank.facts import BackupId
 
 @options(BACKUPS, SITE, AGREEMENT, *BANK_AND_OUTPUT)
 def delete(arguments: argparse.Namespace) -> int:
-    """Delete backups permanently, or what is left of damaged ones. Without --yes it only shows what would be deleted.
+    """Permanently delete backups, or the remains of damaged backups.
 
-    Space that no other backup shares is freed immediately, or by the next `cinderbank bank gc --run`.
+    Without --yes, the command only shows what would be deleted. Space that no other
+    backup shares is freed immediately, or by the next `cinderbank bank gc --run`.
+
+    Examples:
+      cinderbank bank delete 01JD8X4V7Q2M5N9R3T6W0YZABC --bank bank.yaml --yes
     """
     with open_bank(arguments.bank, writes=True) as bank:
         # All ids are checked first, so that nothing is deleted when one is wrong.
@@ -58,7 +62,7 @@ def _refuse_those_with_objects(arguments: argparse.Namespace) -> None:
     """Only the object knows of a hold, and it would go on calling the backup good."""
     objects = objects_of(arguments.bank)
     if taken := [objects[each] for each in arguments.backup if each in objects]:
-        raise InvalidSpec(f"{taken[0]} stands for this backup; `cinderbank delete {taken[0]}` deletes both")
+        raise InvalidSpec(f"{taken[0]} represents this backup; `cinderbank delete {taken[0]}` deletes both")
 
 
 def _find(bank: StoredBank, backup_id: BackupId, site: str | None) -> tuple[dict[str, Any], FoundSession | None]:

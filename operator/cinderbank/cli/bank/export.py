@@ -49,18 +49,18 @@ MAX_PROBLEMS = 20
 @options(
     Option(
         "backup",
-        type=text(bool, "backup id or name of a volume"),
+        type=text(bool, "backup ID or name of a volume"),
         metavar="BACKUP",
-        help="the id of a backup, or the name or id of a volume for its newest backup",
+        help="the ID of a backup, or the name or ID of a volume for its newest backup",
     ),
     SITE,
-    Option("file", metavar="FILE", help="target; - is stdout"),
+    Option("file", metavar="FILE", help="the file or block device to write, or - for stdout"),
     Option("--salvage", action="store_true", help="write zeros in place of lost data, and continue"),
     Option(
         "--volume",
         type=volume_id,
         metavar="ID",
-        help="with --salvage: id of the Cinder volume, when the bank does not contain it any more",
+        help="with --salvage: ID of the Cinder volume, when the bank does not contain it any more",
     ),
     Option("--overwrite", action="store_true", help="overwrite an existing file or a block device"),
     WORKERS,
@@ -68,18 +68,25 @@ MAX_PROBLEMS = 20
     *BANK_AND_OUTPUT,
 )
 def export(arguments: argparse.Namespace) -> int:
-    """Write the content of a backup to a file or to stdout ("-"), after checking every byte.
+    """Write a backup to a raw disk image or to stdout, and verify every byte.
 
-    A new file is sparse where the volume was zero. It gets its name only when it is complete and every hash was
-    checked. An existing file or a block device is overwritten only with --overwrite.
+    A new file is sparse, and gets its final name only when it is complete and
+    verified. An existing file or a block device is overwritten only with
+    --overwrite.
 
-    --salvage writes every undamaged chunk, also of a backup that has lost its seal, its manifest or its index. Lost
-    data is replaced by zeros. Lost and guessed ranges are listed, and the exit code is 1 then.
+    With --salvage, the command writes every undamaged chunk, even if the backup has
+    lost its commit record, manifest or index. It writes zeros in place of lost
+    data. If any ranges are lost or guessed, it lists them and exits with code 1.
+
+    Examples:
+      cinderbank bank export db db.raw --bank ./backups
+      cinderbank bank export db - | zstd > db.raw.zst
+      cinderbank bank export 01JD8X4V7Q2M5N9R3T6W0YZABC db.raw --salvage
     """
     with open_bank(arguments.bank, writes=True, at=vars(arguments).get("at")) as bank:
         if not layout.is_backup_id(arguments.backup):
             if arguments.salvage:  # a search passes over damaged backups
-                raise InvalidSpec(f"--salvage needs a backup id (26 letters and digits), not {arguments.backup!r}")
+                raise InvalidSpec(f"--salvage needs a backup ID (26 letters and digits), not {arguments.backup!r}")
             arguments.site, arguments.backup = _newest(bank, arguments.backup, arguments.site)
             print(f"The newest backup is {arguments.backup} of site {arguments.site}.", file=sys.stderr)
         return (_salvage if arguments.salvage else _export)(bank, arguments)
@@ -92,8 +99,8 @@ def _newest(bank: StoredBank, given: str, site: str | None) -> tuple[str, Backup
     except SourceGone as error:
         if error.reason in ("NoBackupFits", "SelectorTooWide") and re.fullmatch("[0-9][0-9A-Za-z]{19,29}", given):
             raise InvalidSpec(
-                f"{given!r} is not a valid backup id (26 letters and digits), and no volume of that name was found."
-                " `cinderbank bank ls` lists the backups"
+                f"{given!r} is not a valid backup ID (26 letters and digits), and no volume of that name was found."
+                " `cinderbank bank list` lists the backups"
             ) from error
         raise
 
@@ -148,7 +155,7 @@ def _volume(bank: StoredBank, left: FoundSession) -> VolumeId | None:
         found = None
     if found is None:
         print(
-            "its volume is not known, so borrowed chunks cannot be found; give the volume with --volume ID",
+            "its volume is not known, so reused chunks cannot be found; specify the volume with --volume ID",
             file=sys.stderr,
         )
     return found

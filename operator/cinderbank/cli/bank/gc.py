@@ -27,8 +27,8 @@ from cinderbank.errors import CinderbankError
 MAX_TOLD_SESSIONS = 1000
 HOUR = timedelta(hours=1)
 REFUSED_DELETES = (
-    "some space was not freed, because the store refused deletes; correct the owner and the permissions of the directory,"
-    " or use S3 keys that may delete the objects of every site, and run it again"
+    "some space was not freed, because the store refused deletes; correct the owner and the permissions of the"
+    " directory, or use S3 credentials that may delete the objects of every site, and run it again"
 )
 
 _DEFAULTS = CollectRules()
@@ -36,7 +36,7 @@ _ALSO_TOLD = {
     "mended_copies": "lost copies of small objects restored",
     "broken_sessions": "dead sessions ended",
     "broken_readers": "dead readers ended",
-    "kept_dead_sessions": "dead sessions kept, as the store ignores If-None-Match or denies the right",
+    "kept_dead_sessions": "dead sessions kept, as the store ignores If-None-Match or denies access",
     "unsealed_backups": "dead sessions have a manifest: `cinderbank bank repair --run` makes backups of them",
     "unknown_sessions": "unknown sessions are kept: `cinderbank bank repair` lists them",
     "removed_tombs": "old tombstones deleted",
@@ -50,24 +50,31 @@ _ALSO_TOLD = {
         type=number(0, 100),
         default=_DEFAULTS.max_delete_percent,
         metavar="N",
-        help=f"refuse to delete a larger share of all chunks (default {_DEFAULTS.max_delete_percent})",
+        help=f"refuse to delete a larger share of all chunks (default: {_DEFAULTS.max_delete_percent})",
     ),
-    Option("--force", action="store_true", help="delete any share", successor="use --max-delete-percent 100"),
+    Option(
+        "--force", action="store_true", help="ignore --max-delete-percent", successor="use --max-delete-percent 100"
+    ),
     Option(
         "--dead-after-hours",
         type=number(1, 1_000_000),
         metavar="N",
-        help="end backups and readers that have not written to the bank for so long; they fail if they still run",
-        successor=f"leave it out: the limit is {_DEFAULTS.dead_after // HOUR} hours",
+        help="end backups and readers that have not written to the bank for N hours; they fail if they still run",
+        successor=f"omit it: the limit is {_DEFAULTS.dead_after // HOUR} hours",
     ),
     *BANK_AND_OUTPUT,
 )
 def gc(arguments: argparse.Namespace) -> int:
-    """Delete what no backup needs: chunks of deleted backups, and dead sessions.
+    """Run garbage collection, which deletes unused chunks and dead sessions.
 
-    Without --run it only shows what would be deleted, and why. Safe while backups, restores, deletions and other
-    collections run at any site. A volume with damaged metadata is skipped; a missing key, or an object of a newer
-    version, stops the collection.
+    Without --run, the command only shows what would be deleted, and why. It is safe
+    to run during backups, restores, deletions and other garbage collections at any
+    site. It skips volumes with damaged metadata. It stops if an encryption key is
+    missing, or if an object has a newer format version.
+
+    Examples:
+      cinderbank bank gc --bank bank.yaml
+      cinderbank bank gc --bank bank.yaml --run
     """
     rules = CollectRules(
         dry_run=not arguments.run,

@@ -18,16 +18,25 @@ from cinderbank.errors import InvalidSpec
 
 @options(FILTER[0], *BANK_AND_OUTPUT)
 def history(arguments: argparse.Namespace) -> int:
-    """Show which backups were deleted or damaged, when the damage began, and the time to give to --at.
+    """Show which backups were deleted or damaged, and when the damage began.
 
-    It reads the versions that the bucket has kept, so it also works on a bank that was emptied or overwritten. It writes
-    nothing. STATE is one of
-      Deleted  as retention and `bank delete` do it, and a thief can
-      Damaged  an object that it needs was deleted or overwritten, which cinderbank never does
-      Lost     an object that it needs has no version any more
-      Unreadable  it needs another key, or a newer cinderbank
-    AT is a time at which that backup can be restored. Exit code 1 when a backup is Damaged or Lost, else 2 when one is
-    Unreadable.
+    The command suggests a time for --bucket-time. It reads the object versions of a
+    versioned bucket, so it also works on a bank that was emptied or overwritten. It
+    writes nothing.
+
+    The AT column has a time at which the backup can be restored. STATE is one of:
+
+      Deleted     The backup was deleted by retention, a user or an attacker.
+      Damaged     An object that the backup needs was deleted or overwritten,
+                  which cinderbank never does.
+      Lost        An object that the backup needs has no remaining version.
+      Unreadable  The backup needs another encryption key or a newer cinderbank.
+
+    The exit code is 1 if a backup is Damaged or Lost. Otherwise, it is 2 if a
+    backup is Unreadable.
+
+    Examples:
+      cinderbank bank history --bank bank.yaml
     """
     with formats.Bar() as bar, open_store(arguments.bank) as (file, store):
         found = History(Originals(versioned(store)), file.keks())
@@ -96,15 +105,22 @@ def _print_summary(summary: dict[str, Any]) -> None:
     else:
         print("No version shows that an object of a backup was overwritten, or deleted before the backup was.")
     if summary["beforeDamage"] not in (None, summary["at"]):
-        print("Backups were still made after that. For those from before, use --at {beforeDamage}.".format(**summary))
-    print("Backups that are whole now: {wholeNow}.".format(**summary))
+        print(
+            "Backups were still made after that. For earlier backups, use --bucket-time {beforeDamage}.".format(
+                **summary
+            )
+        )
+    print("Backups that are intact now: {wholeNow}.".format(**summary))
     if summary["at"]:
-        rest = "with the newest one"
+        rest = "including the newest one"
         if count := summary["newerUnreadable"]:
-            rest = f"but NOT the {count} newer ones that are Unreadable: try the bank's present key first"
-        print(f"Backups that are whole with --at {summary['at']}: {summary['wholeThen']}, {rest}.")
+            rest = f"but NOT the {count} newer ones that are Unreadable: try the bank's current key first"
+        print(f"Backups that are intact with --bucket-time {summary['at']}: {summary['wholeThen']}, {rest}.")
     if summary["wholeAtOtherTimes"]:
-        print("Backups that need the time in their column AT: {wholeAtOtherTimes}.".format(**summary))
+        print("Backups that need the time in their AT column: {wholeAtOtherTimes}.".format(**summary))
     if newest := summary["newestAtOtherTimes"]:
-        print("\nEach of these is the newest backup of its volume, and `restore --all` misses it without its own time:")
+        print(
+            "\nEach of these is the newest backup of its volume, and `restore --all-volumes` misses it unless you use"
+            " the time in its AT column:"
+        )
         formats.print_table("backupID site volumeID state since at", newest)

@@ -47,7 +47,7 @@ def _name(given: str) -> str:
     if not _text(given) or given != given.strip():
         raise argparse.ArgumentTypeError(f"{given!r} is empty, or begins or ends with a space")
     if layout.is_uuid(given.lower()) or layout.is_backup_id(given):
-        raise argparse.ArgumentTypeError(f"other commands would take {given!r} for an id; add a word to it")
+        raise argparse.ArgumentTypeError(f"other commands would mistake {given!r} for an ID; add a word to it")
     if given.startswith(CLAIM + OBJECTS):
         kind = given.partition("/")[0]
         raise argparse.ArgumentTypeError(
@@ -67,10 +67,10 @@ def _size_bytes(given: str) -> int:
 
 
 @options(
-    Option("file", metavar="FILE", help="a disk image or a block device; - is stdin"),
+    Option("file", metavar="FILE", help="a disk image or a block device, or - for stdin"),
     Option("--name", type=_name, required=True, help="the name of the volume, by which it is restored"),
-    Option("--format", choices=FORMATS, help="what FILE is; required if it looks like anything but a raw disk"),
-    Option("--size", type=_size_bytes, help="the exact length of stdin or a pipe: bytes, or such as 20GiB"),
+    Option("--format", choices=FORMATS, help="format of FILE; required if it looks like anything but a raw disk"),
+    Option("--size", type=_size_bytes, help="the exact length of stdin or a pipe, in bytes or such as 20GiB"),
     Option("--bootable", action="store_true", help="restore it as a bootable volume"),
     pairs("--image-property", "NAME=VALUE", "give the restored volume this property, such as hw_firmware_type=uefi"),
     pairs("--tag", "NAME=VALUE", "store this tag with the backup"),
@@ -78,17 +78,19 @@ def _size_bytes(given: str) -> int:
     Option(
         "--owner",
         type=OWNER,
-        help=f"continue the imports of this owner, which `bank show` names; by default {OWNER_VARIABLE}, else this host",
+        help=f"continue the imports of this owner, as shown by `bank show` (default: {OWNER_VARIABLE}, or this host)",
     ),
-    Option("--full", action="store_true", help="store all data again, not only what has changed"),
+    Option("--full", action="store_true", help="create a full backup instead of an incremental one"),
     AGREEMENT,
     *BANK_AND_OUTPUT,
 )
 def import_image(arguments: argparse.Namespace) -> int:
-    """Store a disk image, a block device or stdin as a backup, which any site can restore as a Cinder volume.
+    """Store a disk image, a block device or stdin as a backup.
 
-    A repeated import under the same name, on the same host, stores only what has changed. Holes are not read. The format
-    is never guessed, and all formats but raw need qemu-img and qemu-nbd. docs/import.md has more.
+    Any site can restore the backup as a Cinder volume. Repeated imports with the
+    same name on the same host are incremental. Holes in sparse files are not read.
+    The format is never guessed, and all formats except raw need qemu-img and
+    qemu-nbd. See docs/import.md.
 
     Examples:
       cinderbank bank import disk.img --name web --bank ./backups

@@ -15,14 +15,18 @@ from cinderbank.cli.command import AGREEMENT, BANK_AND_OUTPUT, Option, options
 
 @options(Option("file", type=Path, help="the file of the key to add"), AGREEMENT, *BANK_AND_OUTPUT)
 def key_add(arguments: argparse.Namespace) -> int:
-    """Add the key in FILE to those that open the bank."""
+    """Add the encryption key in FILE to the keys that can decrypt the bank.
+
+    Examples:
+      cinderbank bank key add new.key --bank bank.yaml
+    """
     with open_bank(arguments.bank, writes=not arguments.dry_run) as bank:
         new = read_key_file(arguments.file)
         if follows := of_first_key(
-            bank.store, "set `plainBackups: true` in the bank file, or Readable in the BackupBank"
+            bank.store, "set `plainBackups: true` in the bank configuration file, or Readable in the BackupBank"
         ):
             print(follows, file=sys.stderr)
         if arguments.dry_run:
             return answer(arguments, {"key": new.id}, "key {key} would be added")
         fields = {"key": new.id, "dataKeys": add_kek(ring_with(bank, new), new)}
-    return answer(arguments, fields, "key {key} opens all {dataKeys} data keys")
+    return answer(arguments, fields, "key {key} decrypts all {dataKeys} data keys")

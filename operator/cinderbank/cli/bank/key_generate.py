@@ -14,11 +14,17 @@ from cinderbank.cli.command import BANK, OUTPUT, Option, options
 
 @options(
     Option("file", type=Path, help="the file to create; it must not exist"),
-    Option(*BANK.names, metavar="FILE", help="accepted as in all verbs, and not used"),
+    Option(*BANK.names, metavar="FILE", help="ignored; accepted for consistency with the other subcommands"),
     OUTPUT,
 )
 def key_generate(arguments: argparse.Namespace) -> int:
-    """Create a random key in a new file (0600); needs no bank."""
+    """Write a random encryption key to a new file with mode 0600.
+
+    The command does not need a bank.
+
+    Examples:
+      cinderbank bank key generate bank.key
+    """
     made = generate_kek(arguments.file)
     print(KEEP_THE_KEY, file=sys.stderr)
     fields: dict[str, object] = {"key": made.id, "file": str(arguments.file)}

@@ -16,7 +16,14 @@ from cinderbank.cli.time_options import AT
 
 @options(AT, *BANK_AND_OUTPUT)
 def key_ls(arguments: argparse.Namespace) -> int:
-    """List the data keys, the keys that open each of them, and whether ours do."""
+    """List the data keys of a bank, and the encryption keys that decrypt each one.
+
+    The OPENED column shows whether one of your configured keys decrypts the data
+    key.
+
+    Examples:
+      cinderbank bank key list --bank bank.yaml
+    """
     with open_bank(arguments.bank, at=vars(arguments).get("at")) as bank:
         rows = data_key_rows(bank.store, bank.keys)
         ours = sorted(kek.id for kek in bank.keys.keks) if bank.keys else []
@@ -27,6 +34,6 @@ def key_ls(arguments: argparse.Namespace) -> int:
     print_table("id madeAt current opened keys", rows)
     if not rows:
         print("no backup of this bank is encrypted yet", file=sys.stderr)
-    summary = f"our keys: {' '.join(ours) or 'none'}; removed: {' '.join(retired) or 'none'}"
+    summary = f"configured keys: {' '.join(ours) or 'none'}; removed: {' '.join(retired) or 'none'}"
     print(summary, file=sys.stderr)
     return OK

@@ -14,25 +14,32 @@ from cinderbank.errors import InvalidSpec
 
 
 @options(
-    Option("id", metavar="ID", type=KEY_ID, help="id of the key, as shown by `key ls`"), AGREEMENT, *BANK_AND_OUTPUT
+    Option("id", metavar="ID", type=KEY_ID, help="ID of the key, as shown by `key list`"), AGREEMENT, *BANK_AND_OUTPUT
 )
 def key_remove(arguments: argparse.Namespace) -> int:
-    """Remove a key; refused unless another key of ours opens everything."""
+    """Remove an encryption key from the bank.
+
+    The command fails unless your other configured keys can decrypt everything.
+
+    Examples:
+      cinderbank bank key remove 3f9a1c5e7b2d4086 --bank bank.yaml --dry-run
+    """
     with open_bank(arguments.bank, writes=not arguments.dry_run) as bank:
         if bank.keys is None:
             raise InvalidSpec(
-                "no keyFiles in the bank file or URL: name the files of the remaining keys, to prove that they open the bank",
+                "no keyFiles in the bank configuration file or URL: name the files of the remaining keys, to prove"
+                " that they open the bank",
                 reason="BankKeyMissing",
             )
         if arguments.dry_run:
             known = (
-                "would be removed, if our keys open everything without it"
+                "would be removed, if the configured keys decrypt everything without it"
                 if arguments.id in list_keys(bank.store).kek_ids
-                else "is no key of this bank"
+                else "is not a key of this bank"
             )
             return answer(arguments, {"key": arguments.id}, "key {key} " + known)
         count = remove_kek(bank.keys, arguments.id)
         tell_left_behind(bank.keys)
     fields = {"removed": arguments.id, "dataKeys": count}
-    sentence = "key {removed} was removed; it opened {dataKeys} data keys"
+    sentence = "key {removed} was removed; it decrypted {dataKeys} data keys"
     return answer(arguments, fields, sentence)

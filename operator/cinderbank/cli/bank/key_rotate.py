@@ -13,16 +13,23 @@ from cinderbank.cli.command import BANK_AND_OUTPUT, Option, options
 
 
 @options(
-    Option("old_id", metavar="OLD-ID", type=KEY_ID, help="id of the key to replace, as shown by `key ls`"),
+    Option("old_id", metavar="OLD-ID", type=KEY_ID, help="ID of the key to replace, as shown by `key list`"),
     Option("file", type=Path, help="the file of the new key"),
     *BANK_AND_OUTPUT,
 )
 def key_rotate(arguments: argparse.Namespace) -> int:
-    """Add the key in FILE, then remove the key OLD-ID."""
+    """Add the encryption key in FILE, then remove the key OLD-ID.
+
+    The command takes effect immediately. Unlike `bank key add` and
+    `bank key remove`, it has neither --dry-run nor --yes.
+
+    Examples:
+      cinderbank bank key rotate 3f9a1c5e7b2d4086 new.key --bank bank.yaml
+    """
     with open_bank(arguments.bank, writes=True) as bank:
         new = read_key_file(arguments.file)
         ring = ring_with(bank, new)
         count = replace_kek(ring, arguments.old_id, new)
         tell_left_behind(ring.holding([each for each in (*ring.keks, new) if each.id != arguments.old_id]))
     fields = {"key": new.id, "removed": arguments.old_id, "dataKeys": count}
-    return answer(arguments, fields, "key {key} opens all {dataKeys} data keys; key {removed} was removed")
+    return answer(arguments, fields, "key {key} decrypts all {dataKeys} data keys; key {removed} was removed")

@@ -21,10 +21,17 @@ from cinderbank.errors import DataCorrupt, Forbidden
 
 @options(RUN_OR_NOT, *BANK_AND_OUTPUT)
 def lock(arguments: argparse.Namespace) -> int:
-    """Give the backups of our site the locks that their seals claim, such as after a bucket was copied with rclone.
+    """Reapply S3 Object Lock to this site's backups, as their commit records specify.
 
-    It locks what is there now, so run `cinderbank bank check --level full` first. Sends one request for each object of
-    each backup. Exit code 1 when a backup could not be locked because it is damaged.
+    Use this command after you have copied a bucket with a tool such as rclone. It
+    locks the objects as they are, so run `cinderbank bank check --level full`
+    first. It sends one request for each object of each backup. Without --run, it
+    only shows what would be locked.
+
+    The exit code is 1 if a backup could not be locked because it is damaged.
+
+    Examples:
+      cinderbank bank lock --bank bank.yaml --run
     """
     rows = []
     with formats.Bar() as bar, open_bank(arguments.bank, writes=arguments.run) as bank:
@@ -54,7 +61,7 @@ def lock(arguments: argparse.Namespace) -> int:
     if arguments.output == "json":
         formats.print_json({"ran": arguments.run, "backups": rows})
     elif formats.print_table("backupID volumeID lockedUntil problem", rows) == 0:
-        print(f"no backup of site {bank.site} claims a lock", file=sys.stderr)
+        print(f"no backup of site {bank.site} has a lock in its commit record", file=sys.stderr)
     if rows and not arguments.run:
         print("nothing was locked; add --run to do it", file=sys.stderr)
     return DAMAGED if any(row["problem"] for row in rows) else OK

@@ -39,7 +39,7 @@ _ID = attrgetter("backup_id")
             type=number(1, 1_000_000),
             default=MAX_LISTED,
             metavar="N",
-            help=f"maximum number of backups, newest first (default {MAX_LISTED})",
+            help=f"maximum number of backups, newest first (default: {MAX_LISTED})",
         ),
         Option("--all", action="store_true", help="list all backups, oldest first", successor="use --limit N"),
     ],
@@ -47,8 +47,15 @@ _ID = attrgetter("backup_id")
     *BANK_AND_OUTPUT,
 )
 def ls(arguments: argparse.Namespace) -> int:
-    """List the backups of all sites, newest first. STATE is Degraded when a check found damage.
-    Names and claims of encrypted backups need a key."""
+    """List the backups of all sites, newest first.
+
+    STATE is Degraded if a check has found damage. The volume and PVC names of
+    encrypted backups are shown only if you have the encryption key.
+
+    Examples:
+      cinderbank bank list --bank ./backups
+      cinderbank bank list --volume db --since "7 days ago" -o json
+    """
     with open_bank(arguments.bank, at=vars(arguments).get("at")) as bank:
         damage = damage_reports.known_damage(bank.store, here=bank.site, skips_unreadable=True)
         filters = filters_of(arguments, bank)

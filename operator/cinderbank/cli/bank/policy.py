@@ -18,21 +18,22 @@ from cinderbank.stores.s3.bucket_policy import lifecycle, rights
 
 @options(
     [
-        Option("--read-only", action="store_true", help="the rights of a site that only restores"),
+        Option("--read-only", action="store_true", help="print the policy for a site that only restores"),
         Option("--lifecycle", action="store_true", help="print the lifecycle rule that frees deleted versions instead"),
     ],
     Option(
         "--principal",
         metavar="ARN",
-        help="print a bucket policy for this user, as Ceph needs it, such as arn:aws:iam:::user/paris-1",
+        help="print a bucket policy for this user, which Ceph requires, such as arn:aws:iam:::user/paris-1",
     ),
     BANK,
     *CLUSTER,
 )
 def policy(arguments: argparse.Namespace) -> int:
-    """Print the least rights that the S3 keys of this site need, as a policy document. Needs no keys and sends no request.
+    """Print the least-privilege S3 policy for the credentials of this site.
 
-    With these rights nobody can delete a version of an object, or change the bucket.
+    The policy does not allow deleting object versions or changing the bucket's
+    configuration. The command needs no S3 credentials and sends no S3 request.
 
     Examples:
       cinderbank bank policy > policy.json
@@ -64,6 +65,8 @@ def policy(arguments: argparse.Namespace) -> int:
     else:
         document = rights(bucket, folder, writer, lock, arguments.principal)
         locks = f", with locks of {lock.days} days" if lock else ", without locks"
-        print(f"These rights {f'back up as site {writer}{locks}' if writer else 'only restore'}.", file=sys.stderr)
+        print(
+            f"This policy allows {f'backups as site {writer}{locks}' if writer else 'only restores'}.", file=sys.stderr
+        )
     print(Verbatim(json.dumps(document, indent=2)))
     return OK

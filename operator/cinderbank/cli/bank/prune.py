@@ -43,39 +43,48 @@ from cinderbank.policy.volume_selection import ChildState
         "--max-deletes",
         type=number(0, 10_000),
         metavar="N",
-        help="delete at most so many; by default twice the number of volumes, or of new backups, at least 10",
+        help="delete at most N backups (default: twice the number of volumes or of new backups, and at least 10)",
     ),
     Option(
         "--adopt",
         action="store_true",
-        help="also consider the backups of an operator or project that is gone; their holds are not known",
+        help="also consider the backups of an operator or project that no longer exists; their holds are not known",
     ),
     Option(
         "--imported-by",
         type=OWNER,
         metavar="OWNER",
-        help="consider only the imports of this owner; without it, those of this host are considered with the project's",
+        help="consider only the imports of this owner (default: this host's imports and the project's backups)",
     ),
     Option(
-        "--clouds-file", was="--clouds", type=Path, metavar="FILE", help="clouds.yaml, if it is not in a usual place"
+        "--clouds-file",
+        was="--clouds",
+        type=Path,
+        metavar="FILE",
+        help="path of clouds.yaml (default: the standard locations)",
     ),
     Option(
         "--os-cloud",
         was="--cloud",
         metavar="NAME",
-        help="the cloud whose project's backups are pruned; by default as for `backup`",
+        help="the cloud whose project's backups are pruned (default: the same as for `backup`)",
     ),
     AGREEMENT,
     *BANK_AND_OUTPUT,
 )
 def prune(arguments: argparse.Namespace) -> int:
-    """Delete the backups of this site and project that no keep rule keeps, by the rules of policies (docs/policies.md).
-    Without --yes it only shows what would be deleted, and why the others stay.
+    """Delete old backups of this site and project according to retention rules.
 
-    The newest good backup of a volume always stays. If it is damaged or cannot be read, all backups of that volume stay.
+    The rules are the same as those of a policy (docs/policies.md). Without --yes,
+    the command only shows which backups would be deleted, and why the others are
+    kept.
+
+    The newest good backup of a volume is always kept. If it turns out to be damaged
+    or unreadable, all backups of that volume are kept.
 
     Examples:
       cinderbank bank prune --keep-daily 7 --keep-weekly 4 --dry-run
+      cinderbank bank prune --keep-last 3 --volume db --yes
     """
     rules, zone = _rules(arguments), ZoneInfo(zone_of(arguments))
     with open_bank(arguments.bank, writes=arguments.yes) as bank:
@@ -106,7 +115,7 @@ def prune(arguments: argparse.Namespace) -> int:
 def _rules(arguments: argparse.Namespace) -> retention.Retention:
     asked = retention_of(arguments)
     if not any(asked.values()):
-        raise InvalidSpec("say what to keep, for example --keep-daily 7; nothing was deleted")
+        raise InvalidSpec("specify what to keep, for example --keep-daily 7; nothing was deleted")
     return Retention.read(asked | {"maxDeletesPerRun": arguments.max_deletes}, "retention").to_domain()
 
 
@@ -115,7 +124,7 @@ def _considered(bank: StoredBank, arguments: argparse.Namespace) -> dict[str, Ba
     keys = [PointKey(*each) for each in listing.sealed_keys(bank.store, listing.Filter(bank.site))]
     if not keys and (others := [each for each in state.sites(bank.store) if each != bank.site]):
         formats.say(
-            f"site {bank.site} has no backups; only a site itself deletes its own. There are: {', '.join(others)}"
+            f"site {bank.site} has no backups; each site prunes only its own. Sites with backups: {', '.join(others)}"
         )
     objects, tags = objects_of(arguments.bank), dict(arguments.tag).items()
     everything = from_bank.read(bank, keys)
@@ -132,8 +141,8 @@ def _considered(bank: StoredBank, arguments: argparse.Namespace) -> dict[str, Ba
         formats.say(f"{count} backups {why}")
     if not own and any(not is_of_an_operator(each) and each.point.key.backup_id not in objects for each in found):
         raise Forbidden(
-            f"no backup of site {bank.site} is known to be of this project or host, so nothing was deleted. Check the"
-            " cloud credentials, and give each project a site of its own in the bank file",
+            f"no backup of site {bank.site} is known to belong to this project or host, so nothing was deleted."
+            " Check the cloud credentials, and give each project a site of its own in the bank configuration file",
             reason=NOT_OWNER,
         )
     if arguments.volume is not None:

@@ -37,7 +37,7 @@ def pruner_of(bank: StoredBank, backups: Sequence[BackupRow], arguments: argpars
     try:
         return _with_project(pruner, arguments, needs_volumes=needs_volumes)
     except CinderbankError as error:
-        error.message += ". `bank prune` logs in to learn which backups are of this project; nothing was deleted"
+        error.message += ". `bank prune` logs in to learn which backups belong to this project; nothing was deleted"
         raise
 
 

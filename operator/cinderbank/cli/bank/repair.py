@@ -24,15 +24,23 @@ from cinderbank.errors import InvalidSpec
 
 @options(RUN_OR_NOT, *BANK_AND_OUTPUT)
 def repair(arguments: argparse.Namespace) -> int:
-    """Find lost or damaged metadata of a bank, and repair it from what is left. Deletes no backup and no chunk.
+    """Find and repair lost or damaged metadata in a bank.
 
-    Small objects have two copies: a lost or damaged copy is restored from the other one. A complete backup without a
-    seal is sealed. The lost roll of a deletion, and a lost bank.json, are written again. For what cannot be repaired,
-    the command that helps is shown. Chunks are checked by `cinderbank bank check`.
+    The command restores a lost or damaged copy of a metadata object from its second
+    copy, and commits complete backups that have no commit record. It also rewrites
+    lost deletion records and a lost bank.json. If it cannot repair something, it
+    suggests a command. It never deletes backups or chunks. To verify chunks, use
+    `cinderbank bank check`.
 
-    Without --run nothing is written. Use --run only when the bank is complete: while it is being copied, objects are
-    missing that will still arrive. Exit code 1 when something cannot be repaired, or, without --run, when there is
-    something to repair.
+    Without --run, nothing is written. Do not use --run while the bank is still
+    being copied, because objects that have not arrived yet appear to be lost.
+
+    The exit code is 1 if something cannot be repaired or, without --run, if there
+    is something to repair.
+
+    Examples:
+      cinderbank bank repair --bank bank.yaml
+      cinderbank bank repair --bank bank.yaml --run
     """
     runs, as_json = arguments.run, arguments.output == "json"
     if (rebuilt := _rebuild_header(arguments.bank, runs=runs)) is False:

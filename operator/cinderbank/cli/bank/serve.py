@@ -24,10 +24,12 @@ from cinderbank.nbd.server import served, uri_of
     *CHOICE,
 )
 def serve(arguments: argparse.Namespace) -> int:
-    """Serve a backup as a read-only NBD disk, for qemu, nbdcopy and guestfish, until Ctrl-C or SIGTERM.
+    """Serve a backup as a read-only NBD disk for qemu, nbdcopy or guestfish.
 
-    Prints the disk's URI when it is ready. Only what is read is fetched, and each chunk is verified. What is lost is an I/O
-    error, and makes the exit code 1. The backup is not freed while it is served.
+    The command prints the URI of the disk when it is ready, and runs until Ctrl-C
+    or SIGTERM. It downloads chunks on demand and verifies each one. Reading lost
+    data causes an I/O error and exit code 1. The data of the backup is protected
+    from garbage collection while it is served.
 
     Examples:
       cinderbank bank serve db --socket db.sock &

@@ -19,7 +19,11 @@ from cinderbank.cli.time_options import AT
 
 @options(BACKUP, SITE, AT, *BANK_AND_OUTPUT)
 def show(arguments: argparse.Namespace) -> int:
-    """Show everything that the manifest of a backup contains."""
+    """Show all details in the manifest of a backup.
+
+    Examples:
+      cinderbank bank show 01JD8X4V7Q2M5N9R3T6W0YZABC --bank bank.yaml
+    """
     with open_bank(arguments.bank, at=vars(arguments).get("at")) as bank:
         reader = open_backup(bank, arguments.backup, arguments.site)
         manifest, claim = reader.manifest, reader.lock
@@ -30,7 +34,7 @@ def show(arguments: argparse.Namespace) -> int:
     lock = {"lockedUntil": claim.retention.until, "lockMode": claim.retention.mode.value} if claim else {}
     (formats.print_json if arguments.output == "json" else formats.print_fields)(_document(manifest, degraded) | lock)
     if degraded:
-        print("it is degraded: `cinderbank bank check` shows what is lost", file=sys.stderr)
+        print("the backup is degraded: `cinderbank bank check` shows what is lost", file=sys.stderr)
     return OK
 
 

@@ -41,14 +41,18 @@ class _Site:
     Option(
         "--objects",
         action="store_true",
-        help="also count the objects of each site by kind, with one LIST for each 1000",
+        help="also count the objects of each site by kind, with one LIST request per 1000 objects",
         successor="`cinderbank bank gc` counts the chunks, and what can be freed",
     ),
     AT,
     *BANK_AND_OUTPUT,
 )
 def stats(arguments: argparse.Namespace) -> int:
-    """Count backups and bytes, by site."""
+    """Show the number and size of the backups of each site.
+
+    Examples:
+      cinderbank bank stats --bank bank.yaml
+    """
     sites: dict[str, _Site] = {}
     with open_bank(arguments.bank, at=vars(arguments).get("at")) as bank:
         damage = damage_reports.known_damage(bank.store, here=bank.site, skips_unreadable=True)

@@ -19,15 +19,23 @@ from cinderbank.stores.s3.store import S3Store
 
 @options(*BANK_AND_OUTPUT)
 def verify_store(arguments: argparse.Namespace) -> int:
-    """Test whether the S3 store or the directory is fit for a bank; writes and deletes a few small objects. Also says whether
-    the S3 keys could destroy a backup.
+    """Test whether an object store or a directory is suitable for a bank.
 
-    Exit code 69 when the store returns stale reads or listings: a bank is not safe there.
+    The test writes and deletes a few small objects. It also reports whether the S3
+    credentials could destroy a backup.
+
+    The exit code is 69 if the store returns stale reads or listings. A bank is not
+    safe in such a store.
+
+    Examples:
+      cinderbank bank verify-store --bank bank.yaml
     """
     with open_store(arguments.bank) as (file, store):
         bank = opened_bank(file, store, writes=True, creates=False)
         health = validate(bank)
-        keys = ["Whoever may write to this directory can destroy every backup: only a bucket can lock them."]
+        keys = [
+            "Anyone who can write to this directory can destroy every backup. Immutable backups need S3 Object Lock."
+        ]
         if isinstance(store, S3Store):
             keys = [each.text for each in findings(exposure_of(bank, store, writes=True), "this bank")]
         document: dict[str, Any] = {

@@ -30,13 +30,13 @@ def fields_of_file(path: Path) -> Any:
             hint = "; a directory takes parameters only as a URL: file:///PATH?NAME=VALUE"
         elif isinstance(error, FileNotFoundError) and path.suffix not in (".yaml", ".yml", ".json"):
             hint = "; for a new bank in a directory of this name, create the directory first"
-        raise InvalidSpec(f"bank file {path}: {error.strerror}{hint}") from error
+        raise InvalidSpec(f"bank configuration file {path}: {error.strerror}{hint}") from error
 
     def warn(name: str, count: int) -> None:
-        say(f"Warning: bank file {path} has {name[:80]} {count} times; the last counts.")
+        say(f"Warning: bank configuration file {path} has {name[:80]} {count} times; the last value is used.")
 
     try:
-        found = user_yaml.load_as_text(text, f"bank file {path}", typed=_NOT_TEXT, on_repeated=warn)
+        found = user_yaml.load_as_text(text, f"bank configuration file {path}", typed=_NOT_TEXT, on_repeated=warn)
     except InvalidSpec as error:
         message = re.sub(r"is not YAML: (line \d+)", r"is not YAML (\1)", error.message)
         raise InvalidSpec(f"{message}; docs/bank-cli.md has an example") from None

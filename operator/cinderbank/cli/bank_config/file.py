@@ -117,7 +117,7 @@ class BankFile(BaseModel):
     storage_class: str = ""
     _folder: Path = PrivateAttr(default=Path())
     _contents: Mapping[str, bytes] = PrivateAttr(default_factory=dict)
-    _origin: str = PrivateAttr(default="bank file")
+    _origin: str = PrivateAttr(default="bank configuration file")
     _reread: Callable[[], S3Credentials] | None = PrivateAttr(default=None)
 
     @model_validator(mode="before")
@@ -147,7 +147,7 @@ class BankFile(BaseModel):
     @classmethod
     def _is_data_key(cls, value: str | None) -> str | None:
         if value is not None and not layout.is_data_key_id(value):
-            raise ValueError("not the id of a data key, as shown by `key ls`")
+            raise ValueError("not the ID of a data key, as shown by `key list`")
         return value
 
     @field_validator("at", mode="before")
@@ -163,7 +163,11 @@ class BankFile(BaseModel):
         """Read a bank file, a URL, or the path of a directory. Raises InvalidSpec, which names the file and the field,
         but no value: it may be a secret."""
         place = file_or_url(str(path)) if isinstance(path, str) or os.path.isdir(path) else path
-        origin = f"bank file {place}" if isinstance(place, Path) else f"the {place.partition(':')[0].lower()}:// URL"
+        origin = (
+            f"bank configuration file {place}"
+            if isinstance(place, Path)
+            else f"the {place.partition(':')[0].lower()}:// URL"
+        )
         try:
             found = cls.model_validate(fields_of_file(place) if isinstance(place, Path) else fields_of_url(place))
         except ValidationError as error:
@@ -176,7 +180,7 @@ class BankFile(BaseModel):
             }
             why = known.get(problem["type"], problem["msg"].removeprefix("Value error, "))
             if problem["loc"] == ("endpoint",) and why == "missing":
-                why += "; a bank file needs endpoint and bucket, or directory"
+                why += "; a bank configuration file needs endpoint and bucket, or directory"
             where = [str(part)[:80] for part in problem["loc"]]
             raise InvalidSpec(": ".join((origin, *where, why))) from None
         found._folder = place.parent if isinstance(place, Path) else Path()
@@ -202,7 +206,8 @@ class BankFile(BaseModel):
                 return file.read(MAX_FILE_BYTES)
         except OSError as error:
             raise InvalidSpec(
-                f"bank file: {field}: {path} cannot be read: {error.strerror}", reason="CredentialsMissing"
+                f"bank configuration file: {field}: {path} cannot be read: {error.strerror}",
+                reason="CredentialsMissing",
             ) from None
 
     def _key(self, field: str) -> str | None:
@@ -217,21 +222,23 @@ class BankFile(BaseModel):
     def _credentials(self) -> S3Credentials | WebIdentity:
         if (role := self.web_identity) is not None:
             if self.access_key_id_file or self.secret_access_key_file or self.session_token_file:
-                raise InvalidSpec(f"{self._origin}: it has webIdentity and files with S3 keys; remove one of them")
+                raise InvalidSpec(
+                    f"{self._origin}: it has webIdentity and files with S3 credentials; remove one of them"
+                )
             return own_identity(
                 role.role_arn, self._path(role.token_file), role.sts_endpoint, self.endpoint, self.region
             )
         access, secret, token = map(self._key, ("access_key_id_file", "secret_access_key_file", "session_token_file"))
-        files = "accessKeyIDFile and secretAccessKeyFile of the bank file"
+        files = "accessKeyIDFile and secretAccessKeyFile of the bank configuration file"
         source = f"the Secret of {self._origin}" if self._contents else files
         if access is None and secret is None and (usual := usual_keys()):
             return replace(usual, session_token=token or usual.session_token)
         if access is None and secret is None and (identity := usual_identity(self.endpoint, self.region)):
             return identity
-        if access is None and secret is None and self._origin != "bank file":
+        if access is None and secret is None and self._origin != "bank configuration file":
             raise InvalidSpec(
-                f"{self._origin} has spec.s3.webIdentity, which only the operator can use. Use keys of your own: {PLACES}"
-                + unusable_keys(),
+                f"{self._origin} has spec.s3.webIdentity, which only the operator can use."
+                f" Use your own credentials: {PLACES}" + unusable_keys(),
                 reason="CredentialsMissing",
             )
         if access is None:  # a token belongs to its access key, and is never sent with another
@@ -247,7 +254,8 @@ class BankFile(BaseModel):
             )
         if not access or not secret:
             raise InvalidSpec(
-                f"no S3 credentials: {PLACES}, or name files in accessKeyIDFile and secretAccessKeyFile of the bank file"
+                f"no S3 credentials: {PLACES}, or name files in accessKeyIDFile and secretAccessKeyFile of the bank"
+                " configuration file"
                 + unusable_keys(),
                 reason="CredentialsMissing",
             )
@@ -416,7 +424,7 @@ def _only_site(bank: StoredBank, backup_id: BackupId) -> str:
 
 def _not_found(bank: StoredBank, backup_id: BackupId, of_site: str = "") -> SourceGone:
     return SourceGone(
-        f"the bank at {bank.store.where()} holds no backup {backup_id}{of_site}; `cinderbank bank ls` lists them, and"
-        f" `cinderbank bank repair` those that have lost their seal. {SEE_THE_PAST}",
+        f"the bank at {bank.store.where()} holds no backup {backup_id}{of_site}; `cinderbank bank list` lists them, and"
+        f" `cinderbank bank repair` finds those that have lost their commit record. {SEE_THE_PAST}",
         reason="BackupNotFound",
     )

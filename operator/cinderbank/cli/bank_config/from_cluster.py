@@ -41,7 +41,7 @@ def _cluster(place: ClusterBank) -> Cluster:
     try:
         api, namespace = connect_as_user(place.kubeconfig, place.context)
     except InvalidSpec as error:
-        asked = f"there is no bank file {place.name}." if place.name else "which bank?"
+        asked = f"there is no bank configuration file {place.name}." if place.name else "no bank is specified."
         raise InvalidSpec(
             f"{asked} Give --bank FILE or --bank s3://BUCKET/PREFIX, or set {FILE_VARIABLE}. For a directory, give"
             f" --bank ./{place.name or 'DIRECTORY'}. For a BackupBank: {error.message}"
@@ -146,5 +146,5 @@ def backup_of(place: ClusterBank, given: str) -> tuple[ClusterBank, str, str]:
         point = RecoveryPoint(raw).spec
         bank, site, backup_id = point.bank_ref.name, point.site, point.backup_id
     if not (site and backup_id):
-        raise SourceGone(f"{given} is not completed; `cinderbank describe {given}` says why", reason="BackupNotFound")
+        raise SourceGone(f"{given} is not completed; `cinderbank describe {given}` shows why", reason="BackupNotFound")
     return place._replace(name=place.name or bank), site, backup_id

@@ -39,7 +39,7 @@ def file_or_url(given: str) -> Path | str:
     """Return a bank file as a Path, and a URL or a directory as a text that no BackupBank is called. Raises
     InvalidSpec for an empty text, as a shell makes of an unset variable: it must not mean the current directory."""
     if not given:
-        raise InvalidSpec("the bank is given as an empty text; name a bank file, a directory or a URL")
+        raise InvalidSpec("the bank is an empty string; name a bank configuration file, a directory or a URL")
     if given.lower().startswith(("s3://", "file:/")):
         return given
     path = os.path.expanduser(given)

@@ -36,11 +36,11 @@ def of_lock(lock: Lock, chunk_size_mib: int) -> str:
     who = (
         "Nobody can end or shorten such a lock, not even the owner of the store, and the bucket cannot be deleted meanwhile."
         if lock.mode is LockMode.COMPLIANCE
-        else "Keys with s3:BypassGovernanceRetention can end such a lock, and on MinIO the keys of this site too."
+        else "Credentials with s3:BypassGovernanceRetention can remove such a lock. On MinIO, so can this site's."
     )
     return (
         f"Each new backup is locked for {lock.days} to {lock.most_days} days in {lock.mode} mode. {who} You pay for its data"
-        " that long, also if it is deleted or was made by mistake. Unchanged data costs one request for each chunk every"
+        " that long, even if it is deleted or was made by mistake. Unchanged data costs one request per chunk every"
         f" {lock.generation_days} days: {(1 << 20) // chunk_size_mib:,} for a TiB. Space is freed only by a lifecycle rule,"
         " which `cinderbank bank policy --lifecycle` prints."
     )

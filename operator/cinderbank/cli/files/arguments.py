@@ -16,10 +16,17 @@ from cinderbank.file_restore.guestfish import require_program
 
 SOURCE = (
     Option(
-        "words", nargs="*", metavar="VOLUME PATH", help=f"first the {WHICH}; then paths from the top of its file system"
+        "words",
+        nargs="*",
+        metavar="VOLUME PATH",
+        help=f"first the {WHICH}; then paths from the root of its file system",
     ),
-    Option("--pvc", was="--claim", metavar="[NAMESPACE/]NAME", help="the PersistentVolumeClaim, instead of VOLUME"),
-    Option("--file-system", metavar="NAME", help="which one, such as sda2, vg/root or a label; by default the largest"),
+    Option("--pvc", was="--claim", metavar="[NAMESPACE/]NAME", help="read the backup of this PVC instead of VOLUME"),
+    Option(
+        "--file-system",
+        metavar="NAME",
+        help="file system to read, such as sda2, vg/root or a label (default: the largest)",
+    ),
     *CHOICE,
 )
 
@@ -28,7 +35,7 @@ def source_and_paths(arguments: argparse.Namespace) -> tuple[str, list[bytes]]:
     """Raises InvalidSpec."""
     words = [f"claim/{arguments.claim}", *arguments.words] if arguments.claim else arguments.words
     if not words:
-        raise InvalidSpec("name a volume, a backup or a --claim; `cinderbank bank ls` lists the backups")
+        raise InvalidSpec("name a volume, a backup or a --pvc; `cinderbank bank list` lists the backups")
     return words[0], list(map(os.fsencode, words[1:]))
 
 

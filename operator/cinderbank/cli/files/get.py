@@ -29,21 +29,30 @@ MOST_TOLD = 20
     *SOURCE,
     [
         Option(
-            "--to", default=".", metavar="FOLDER", help="where to write; by default here. - prints one file to stdout"
+            "--to",
+            default=".",
+            metavar="DIRECTORY",
+            help="target directory, or - to print one file to stdout (default: the current directory)",
         ),
-        Option("--tar", metavar="FILE", help="write one tar archive instead, which keeps owners and ACLs; - is stdout"),
+        Option(
+            "--tar", metavar="FILE", help="write one tar archive instead, which keeps owners and ACLs; use - for stdout"
+        ),
     ],
     OUTPUT,
 )
 def get(arguments: argparse.Namespace) -> int:
-    """Fetch files and folders of a backup, straight from the bank. Needs guestfish, but no cloud and no root.
+    """Download files and directories from a backup.
 
-    Each PATH is written under its own name, and / under the id of the backup. It gets that name only when it is complete.
-    Nothing that exists is overwritten. A symbolic link comes as a link; with a slash after it, as the folder that it names.
+    The command reads directly from the bank. It needs guestfish, but neither cloud
+    access nor root privileges.
+
+    Each PATH is saved under its own name once it is complete, and / is saved under
+    the backup ID. Existing files are never overwritten. A symbolic link is saved as
+    a link. Add a trailing slash to download the directory that it points to.
 
     Examples:
       cinderbank files get db /etc/postgresql --as-of "2 days ago"
-      cinderbank files get --claim uploads /2026/report.pdf --to /tmp/found
+      cinderbank files get --pvc uploads /2026/report.pdf --to /tmp/found
       cinderbank files get web / --tar - | zstd > web.tar.zst
     """
     source, paths = source_and_paths(arguments)
@@ -75,22 +84,24 @@ def get(arguments: argparse.Namespace) -> int:
     for path, file, _ in found:
         if file.target is not None:
             hint = f"for its content, fetch {shown(join(dirname(path), file.target))}"
-            print(f"{shown(path)} is a symbolic link, and came as one; {hint}", file=sys.stderr)
+            print(f"{shown(path)} is a symbolic link, and was saved as a link; {hint}", file=sys.stderr)
     for name in skipped[:MOST_TOLD]:
-        print(f"Left out, as it is a device or FIFO: {shown(name)}", file=sys.stderr)
+        print(f"Skipped, because it is a device or FIFO: {shown(name)}", file=sys.stderr)
     names, out = [] if is_piped else [shown(bytes(each)) for each in written], sys.stderr if is_piped else sys.stdout
     if arguments.output == "json":
         counts = {"files": tally.files, "sizeBytes": tally.size_bytes, "leftOut": len(skipped)}
         print(formats.json_text({"backupID": backup_id, "written": names, **counts}), file=out)
     else:
-        print(f"{', '.join(names) or 'stdout'}: {tally}" + f", {len(skipped)} left out" * bool(skipped), file=out)
+        print(f"{', '.join(names) or 'stdout'}: {tally}" + f", {len(skipped)} skipped" * bool(skipped), file=out)
     return OK
 
 
 def _check_target(arguments: argparse.Namespace, paths: list[bytes]) -> None:
     """Refuses what can be seen before libguestfs has started."""
     if not paths:
-        raise InvalidSpec("name the files or folders to fetch, such as /etc/fstab; `cinderbank files ls` lists them")
+        raise InvalidSpec(
+            "name the files or directories to fetch, such as /etc/fstab; `cinderbank files list` lists them"
+        )
     if arguments.tar == "-" and sys.stdout.isatty():
         raise InvalidSpec("stdout is a terminal: redirect it, or name a file")
     if arguments.to == "-" and len(paths) > 1:
@@ -98,10 +109,10 @@ def _check_target(arguments: argparse.Namespace, paths: list[bytes]) -> None:
     if arguments.tar not in (None, "-"):
         require_free(Path(arguments.tar))
         if not Path(arguments.tar).parent.is_dir():
-            raise InvalidSpec(f"--tar: the folder of {arguments.tar} does not exist")
+            raise InvalidSpec(f"--tar: the directory of {arguments.tar} does not exist")
     elif arguments.tar is None and arguments.to != "-":
         if os.path.lexists(arguments.to) and not os.path.isdir(arguments.to):
-            raise InvalidSpec(f"--to {arguments.to} is no folder; each file keeps its own name")
+            raise InvalidSpec(f"--to {arguments.to} is not a directory; each file keeps its own name")
         for name in set(map(basename, paths)) - {b"", b".", b".."}:
             require_free(Path(arguments.to, os.fsdecode(name)))
 

@@ -24,13 +24,17 @@ FILES_AT_ONCE = 1000
 
 @options(*SOURCE, Option("--file-systems", action="store_true", help="list the file systems instead"), OUTPUT)
 def ls(arguments: argparse.Namespace) -> int:
-    """List folders of a backup, straight from the bank. Needs guestfish, but no cloud and no root.
+    """List directories in a backup.
 
-    In names, bytes that cannot be shown are written as \\xNN. A shell takes them in that form: $'caf\\xe9'.
+    The command reads directly from the bank. It needs guestfish, but neither cloud
+    access nor root privileges.
+
+    Unprintable bytes in names are shown as `\\xNN`. To pass such a name in a shell,
+    write it like `$'caf\\xe9'`.
 
     Examples:
-      cinderbank files ls db /etc
-      cinderbank files ls --claim data-db-0 --as-of "yesterday 18:00"
+      cinderbank files list db /etc
+      cinderbank files list --pvc data-db-0 --as-of "yesterday 18:00"
     """
     source, paths = source_and_paths(arguments)
     with open_volume(source, arguments) as (volume, backup_id):

@@ -24,6 +24,8 @@ ROWS_AT_ONCE = 1000
 _SUFFIX = re.compile("(ID|At|Bytes)$")
 BAR_CHARACTERS = 30
 BAR_SECONDS = 0.2
+_HEADINGS = {"claim": "PVC", "sealed": "COMMITTED", "begun": "STARTED"}
+"""The table headings that differ from their JSON keys."""
 
 Row = Mapping[str, Any]
 
@@ -53,7 +55,7 @@ def print_table(columns: str, rows: Iterable[Row]) -> int:
     those whose key ends in Bytes are shown in KiB, MiB and so on.
     """
     names = columns.split()
-    heads = [_SUFFIX.sub("", name).upper() for name in names]
+    heads = [_HEADINGS.get(name) or _SUFFIX.sub("", name).upper() for name in names]
     count, widths = 0, list(map(len, heads))
     source = iter(rows)
     while block := list(islice(source, ROWS_AT_ONCE)):

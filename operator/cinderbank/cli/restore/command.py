@@ -42,12 +42,12 @@ class _AsOf(argparse.Action):
 
 
 _JOBS = {"--replace": replace, "--undo": undo, "--all-pvcs": reserve, "--reserve": reserve}
-_INSTEAD = "with --server: use this instead of what the server had"
+_INSTEAD = "with --server: use this instead of the server's original setting"
 OF_SERVER = (
     Option(
-        "--allow-incomplete", action="store_true", help="with --server: take the newest set, even if it lacks volumes"
+        "--allow-incomplete", action="store_true", help="with --server: use the newest set, even if volumes are missing"
     ),
-    Option("--create-server", action="store_true", help="with --server: create the server, too"),
+    Option("--create-server", action="store_true", help="with --server: also create the server"),
     Option("--flavor", metavar="NAME", help=_INSTEAD),
     Option("--image", metavar="NAME", help=_INSTEAD),
     Option("--key-name", metavar="NAME", help=f"{_INSTEAD}; '' for none"),
@@ -89,21 +89,22 @@ VOLUME_OPTIONS = (
     *SHARED,
 )
 def restore(arguments: argparse.Namespace) -> int:
-    """Restore backups as new volumes, at any site that can read the bank.
-    Shows the plan first, and asks. No existing volume is changed:
-    --replace gives claims new volumes, and keeps the old ones.
+    """Restore backups as new volumes or PVCs, at any site that can read the bank.
+
+    The command shows a plan and asks for confirmation. It never overwrites an
+    existing volume. To restore existing PVCs in place, use `cinderbank rollback`.
 
     Examples:
       cinderbank restore db --as-of "yesterday 18:00" --name db-old --wait
-      cinderbank restore --all --site paris-1 --dry-run
-      cinderbank restore --statefulset db --replace --as-of "2 hours ago"
-      cinderbank restore --all --claims --all-namespaces --wait
+      cinderbank restore --pvc data --to-pvc data-copy --wait
+      cinderbank restore --all-volumes --site paris-1 --dry-run
+      cinderbank restore --all-pvcs --all-namespaces --wait
     """
     _check_server_options(arguments)
     check_claim_options(arguments)
     refuse_at_in_cluster(arguments)
     if is_local(arguments) and (found := given(arguments, *NEED_CLUSTER)):
-        raise InvalidSpec(f"{label_of(found[0])} needs a cluster, and cannot be used with a bank file")
+        raise InvalidSpec(f"{label_of(found[0])} needs a cluster, and cannot be used with a bank configuration file")
     for option, job in _JOBS.items():
         if given(arguments, option):
             return job(InCluster(cluster_of(arguments), arguments), arguments)
@@ -112,9 +113,11 @@ def restore(arguments: argparse.Namespace) -> int:
         request = request_of(kind, arguments)
         specs = restore_specs(request, backend.bank_name, backend.credentials, backend.namespace)
         if specs and arguments.all:
-            raise InvalidSpec("give --all or names, not both")
+            raise InvalidSpec("specify --all-volumes or names, not both")
         if not (specs or arguments.all or arguments.server):
-            raise InvalidSpec(f"name what to restore, or give --all; `{backend.listing_command}` lists the backups")
+            raise InvalidSpec(
+                f"name what to restore, or use --all-volumes; `{backend.listing_command}` lists the backups"
+            )
         if not arguments.dry_run:
             backend.prepare(VOLUME_RESTORE)
         if isinstance(request, ServerRequest):

@@ -68,9 +68,9 @@ def confirmed(count: int, arguments: argparse.Namespace, pods: Sequence[str] | N
     """Asks whether to start `count` restores. With `pods` they are a swap."""
     if pods is None:
         return asked(f"Create {count} new volume{'s' * (count > 1)}?", arguments)
-    restart = f"{len(pods)} Pod{'s' * (len(pods) != 1)}" if pods else "the Pods that use them by then"
-    question = f"Swap the volumes of {count} claim{'s' * (count > 1)}, and restart {restart}?"
-    return asked(f"{question} The present volumes are kept.", arguments)
+    restart = f"{len(pods)} Pod{'s' * (len(pods) != 1)}" if pods else "the Pods that use them at that time"
+    question = f"Replace the volumes of {count} PVC{'s' * (count > 1)}, and restart {restart}?"
+    return asked(f"{question} The current volumes are retained.", arguments)
 
 
 def asked(question: str, arguments: argparse.Namespace) -> bool:
@@ -79,7 +79,7 @@ def asked(question: str, arguments: argparse.Namespace) -> bool:
         return True
     print(f"{question} [y/N] ", end="", file=sys.stderr, flush=True)
     if not sys.stdin.isatty():
-        say("There is no terminal to ask; add --yes.")
+        say("There is no terminal to ask for confirmation; add --yes.")
         return False
     if loss_of(sys.stdout) or loss_of(sys.stderr):
         say("A part of the output is lost, so no answer is accepted; add --yes.")

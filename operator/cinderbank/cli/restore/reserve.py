@@ -1,4 +1,4 @@
-"""`cinderbank restore --all --claims` and `--reserve`: confirms the restores, and says when the sync may begin."""
+"""`cinderbank restore --all-pvcs` and `--reserve`: confirms the restores, and says when the sync may begin."""
 
 from __future__ import annotations
 
@@ -60,14 +60,15 @@ def _conclude(
         print(*map(title, restores), sep="\n", flush=True)
     outlook = outlook_of(parts, request)
     if not all(map(_has_answer, restores)):
-        say("The work continues in the cluster. Do not sync yet: the same command with --wait says when.")
+        say("The work continues in the cluster. Do not sync yet: run the same command with --wait first.")
         return TRY_AGAIN if waits else FAILED if outlook.problems else code
     if code or not all(map(has_delivered, restores)):
         say(
-            "Not every claim has its volume. One that is created now may get an empty volume. The same command retries."
+            "Not every PVC has its restored volume, so a PVC that is created now may get an empty volume."
+            " Run the same command to retry."
         )
         return FAILED
-    say(f"Every volume is reserved for its claim, or bound to it. {outlook.verdict()}")
+    say(f"Every volume is reserved for its PVC, or bound to it. {outlook.verdict()}")
     return FAILED if outlook.problems else OK
 
 

@@ -26,8 +26,8 @@ from cinderbank.errors import CinderbankError, format_names
 from cinderbank.kube.objects import Raw
 
 _CONTINUED = {
-    Earlier.RUNNING: "has begun this already, and the operator is at work",
-    Earlier.COMPLETED: "has begun this, and the operator has completed it meanwhile, so nothing is swapped a second time",
+    Earlier.RUNNING: "has already started this rollback, and it is in progress",
+    Earlier.COMPLETED: "started this rollback, and the operator has completed it, so it is not repeated",
 }
 
 
@@ -55,7 +55,7 @@ def run_swap(cluster: Cluster, arguments: argparse.Namespace, planner: Callable[
     try:
         created = list(start_plan(cluster, plan))
     except BaseException:
-        say("Nothing is swapped while a VolumeRestore of the set is missing. The same command continues.")
+        say("No volume is replaced until all VolumeRestores of the set exist. Run the same command to continue.")
         raise
     return _follow(cluster, arguments, created)
 
@@ -77,7 +77,7 @@ def _cancel(cluster: Cluster, arguments: argparse.Namespace, found: Swap) -> boo
             cluster.api.merge_patch(cluster.path(each.raw), {"spec": {"cancel": True}})
     ended = watch(cluster, [each.raw for each in found.members], arguments, lambda raw: ClaimRestore(raw).has_ended)
     if left := [it.title for it in map(ClaimRestore, ended) if not it.has_ended]:
-        say(f"The clean-up of {format_names(left)} has not ended. Run this command again.")
+        say(f"The cleanup of {format_names(left)} has not finished. Run this command again.")
     return not left
 
 
@@ -94,8 +94,10 @@ def _follow(cluster: Cluster, arguments: argparse.Namespace, restores: list[Raw]
                 cluster.api.merge_patch(cluster.path(found[0]), note)
         elif not any(ClaimRestore(raw).is_given_up for raw in found):
             cancel = command(arguments, "cancel", ClaimRestore(found[0]).title)
-            say("The operator swaps the volumes and restarts the Pods as soon as it can, also without this command.")
-            say(f"The same command follows it. Until a Pod starts on a new volume, {cancel} reverts the whole set.")
+            say("The operator replaces the volumes and restarts the Pods as soon as it can, even without this command.")
+            say(
+                f"Run it again to see the progress. Until a Pod starts on a new volume, {cancel} reverts the whole set."
+            )
         return OK
 
     def gives_up(found: Sequence[Raw]) -> bool:
@@ -110,16 +112,16 @@ def _say_what_is_kept(arguments: argparse.Namespace, completed: Sequence[ClaimRe
     if not kept:
         return
     with redirect_stdout(sys.stderr if arguments.output == "json" else sys.stdout):
-        print("\nThe volumes that the claims had are kept until you delete them (docs/rollback.md):")
+        print("\nThe previous volumes of the PVCs are retained until you delete them (docs/rollback.md):")
         rows = ({"claim": it.claim, "kept": it.swap.old_volume, "volumeID": it.swap.old_volume_id} for it in kept)
         print_table("claim kept volumeID", rows)
-        print_labeled([("To go back:", command(arguments, "rollback", "--undo", kept[0].title))], width=12)
+        print_labeled([("To undo:", command(arguments, "rollback", "--undo", kept[0].title))], width=9)
 
 
 def _say_that_it_is_undone(arguments: argparse.Namespace, undos: Sequence[ClaimRestore]) -> None:
-    text = f"This is undone already, so nothing is changed: {format_names([each.claim for each in undos])}."
+    text = f"This rollback is already undone, so nothing is changed: {format_names([each.claim for each in undos])}."
     if undos[0].undoes:
-        text += f" {command(arguments, 'rollback', '--undo', undos[0].title)} takes the undo back."
+        text += f" {command(arguments, 'rollback', '--undo', undos[0].title)} reverts the undo."
     if arguments.dry_run:
         show_sheet(PlanTable("", [], [text]), arguments)
         return

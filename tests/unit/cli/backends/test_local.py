@@ -58,7 +58,7 @@ def test_unfinished_work_is_continued_or_canceled_by_the_commands_that_it_names(
     cloud.answers_with_data = True
     assert status(run(f"{wait} -o json"))["phase"] == "Completed"
     assert temporaries(cloud, s3, tmp_path) == []
-    assert "no interrupted run" in run(wait, 65).err
+    assert "no interrupted backup or restore" in run(wait, 65).err
 
 
 @pytest.mark.parametrize(
@@ -142,7 +142,7 @@ def test_a_plan_names_its_cloud_its_moment_and_a_volume_that_has_the_name(run, c
     assert f"volume {VOLUME} already has the name 'v0'" in plan
     assert "already" not in run("restore v0 --dry-run --name other").out
     assert "2025-03-10 18:00:00Z" in run("restore v0 --dry-run --as-of 2025-03-10-18:00Z", 1).out
-    assert "Only backups begun from" in run("bank ls --since '3 hours ago'").err
+    assert "Only backups started since" in run("bank ls --since '3 hours ago'").err
 
 
 def test_advice_needs_no_cluster(run, cloud, tmp_path):

@@ -161,7 +161,7 @@ def test_what_the_options_say_is_in_the_backup(bank):
         ("disk --name 'a\x1b[2J'", 64, "printable"),
         ("disk --name 'a\udcff'", 64, "printable"),
         (f"disk --name {'a' * 256}", 64, "255"),
-        ("disk --name 11111111-2222-4333-8444-555555555555", 64, "for an id"),
+        ("disk --name 11111111-2222-4333-8444-555555555555", 64, "for an ID"),
         *((f"disk --name {it}/a", 64, f"begins with {it}/") for it in ("pvc", "claim", "backup", "point")),
         ("disk --name a --owner a/b", 64, "owner"),
         ("disk --name a --size 20GB", 64, "GiB"),
@@ -388,13 +388,13 @@ def test_an_import_into_an_encrypted_bank_is_incremental_and_can_be_copied(bank,
 def test_salvage_takes_no_name(bank):
     write(b"disk")
     imported(bank)
-    assert "needs a backup id" in bank("export web out --salvage", 64)
+    assert "needs a backup ID" in bank("export web out --salvage", 64)
 
 
 def test_export_takes_a_mistyped_id_for_a_wrong_argument_unless_a_volume_has_that_name(bank):
     write(b"disk")
     mistyped = imported(bank)["backupID"][:-1]
-    assert f"{mistyped!r} is not a valid backup id" in bank(f"export {mistyped} out", 64)
+    assert f"{mistyped!r} is not a valid backup ID" in bank(f"export {mistyped} out", 64)
     assert "NoBackupFits" in bank("export other out", 65)
     imported(bank, name=mistyped)
     assert exported(bank, mistyped) == b"disk"

@@ -72,4 +72,4 @@ def test_a_bank_that_is_gone_points_to_its_past(s3, run):
 def test_at_is_refused_where_it_has_no_effect(words, bank_file, monkeypatch, capsys):
     monkeypatch.delenv("CINDERBANK_BANK_FILE")
     assert cli.main(["restore", *words, "--at", "2026-03-01"]) == 64
-    assert "init --bank before --at 2026-03-01T00:00:00Z" in capsys.readouterr().err
+    assert "init --bank before --bucket-time 2026-03-01T00:00:00Z" in capsys.readouterr().err

@@ -56,7 +56,7 @@ def prune(s3, capsys):
 def test_two_nights_of_cron(nights, prune, s3):
     ids, other = nights([0, 1, 2, 2.1, 3]), nights([0], OTHER)
     before = dict(s3.store.objects)
-    assert "say what to keep" in prune("--yes", 64)[1].err
+    assert "specify what to keep" in prune("--yes", 64)[1].err
     with pytest.raises(SystemExit):
         prune("--keep-last 1 --volume '' --yes")
     assert "add --yes" in prune("--keep-daily 2", 64)[1].err
@@ -100,7 +100,7 @@ def test_backups_of_an_operator_and_of_other_sites_are_left_alone(nights, prune,
     own = bank_file.read_text()
     bank_file.write_text(s3.bank_file)
     left, said = prune("--keep-last 1 --adopt --yes")
-    assert left == ids and f"There are: {SITE}" in said.err
+    assert left == ids and f"Sites with backups: {SITE}" in said.err
     bank_file.write_text(own)
     assert prune("--keep-last 1 --adopt --yes")[0] == ids[1:]
 

@@ -108,12 +108,12 @@ def test_a_first_try_creates_the_directory(create, command, tmp_path, place):
 @pytest.mark.parametrize(
     ("place", "code", "said"),
     [
-        ("bank.yml", 64, "bank file bank.yml: No such file"),
+        ("bank.yml", 64, "bank configuration file bank.yml: No such file"),
         ("./bank.ymal", 64, "create the directory first"),
-        ("./prod", 64, "bank file prod: No such file"),
+        ("./prod", 64, "bank configuration file prod: No such file"),
         ("backups", 64, "--bank ./backups"),
         ("my_backups", 64, "create the directory first"),
-        ("", 64, "empty text"),
+        ("", 64, "empty string"),
         ("./new?site=a", 64, "only as a URL"),
         ("nfs://nas/new", 64, "No such file"),
         ("file://nas/new", 64, "three slashes"),
@@ -217,7 +217,7 @@ def test_backup_and_restore(cloud, command, tmp_path):
     command(wait)
     assert "v0" in command("get volumes --bank backups")
     with other_host(tmp_path / "backups"):
-        assert "the bank is only read" in command("restore v0 --bank backups --yes")
+        assert "the bank is opened read-only" in command("restore v0 --bank backups --yes")
     [image] = cloud.made_of.values()
     assert re.findall(rb"(boot|data)\0{1000}", image) == [b"boot", b"data"]
 

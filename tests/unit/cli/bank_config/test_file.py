@@ -109,7 +109,7 @@ def test_without_any_bank_all_ways_are_named(ls, monkeypatch):
 
 def test_advice_names_the_bank_of_the_command(ls, bank_file):
     bank_file.rename("my bank.yaml")
-    assert "`cinderbank bank ls '--bank=my bank.yaml'`" in ls("--bank", "my bank.yaml", "--volume", "typo", code=65)
+    assert "`cinderbank bank list '--bank=my bank.yaml'`" in ls("--bank", "my bank.yaml", "--volume", "typo", code=65)
 
 
 def test_a_bank_file_is_read_as_it_was_meant(bank_file, capsys):

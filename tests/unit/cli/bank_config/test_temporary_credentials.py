@@ -125,7 +125,7 @@ def test_a_command_goes_on_with_a_renewed_secret(ls, s3, kube):  # noqa: F811
 
 def test_a_bank_with_a_role_is_read_with_the_keys_of_the_user(ls, s3, kube):  # noqa: F811
     put_bank(kube, s3, webIdentity={"roleARN": ROLE})
-    assert "keys of your own" in ls("--bank", "main", code=64)
+    assert "your own credentials" in ls("--bank", "main", code=64)
     in_profile("own")
     ls("--bank", "main")
 

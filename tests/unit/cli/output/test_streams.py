@@ -144,7 +144,8 @@ ROWS = {
     ),
     "backup": Row(f"v0 {LOCAL}", "Completed", World.is_backed_up),
     "restore": Row(f"v0 --yes {LOCAL}", "Completed", lambda world: world.cloud.made_of, World.back_up_the_volume),
-    "files ls": Row("db", "", code=64),
+    "rollback": Row(f"--undo restore/none --yes {CLUSTER}", "", code=65),
+    "files list": Row("db", "", code=64),
     "files get": Row("db /etc/fstab --to -", "", code=64),
     "schedule": Row(
         f"--claims app=db --name nightly {CLUSTER}", "nightly", lambda world: world.objects("volumebackuppolicies")
@@ -163,7 +164,7 @@ ROWS = {
     "doctor": Row(CLUSTER, "PROBLEM", code=1),
     "support-bundle": Row(f"bundle.tgz {CLUSTER}", "bundle.tgz", lambda world: tarfile.is_tarfile("bundle.tgz")),
     "ui": Row(f"--port 0 {CLUSTER}", "http://", serves=True),
-    "bank ls": Row("", "{new}"),
+    "bank list": Row("", "{new}"),
     "bank show": Row("{new}", "contentHash"),
     "bank stats": Row("", SITE),
     "bank check": Row("", "2 damaged", lambda world: bank_on(world.store).damaged_backups(), World.lose_the_chunks, 1),
@@ -179,7 +180,7 @@ ROWS = {
     "bank prune": Row("--keep-last 1 --adopt --yes", "{old}", World.has_only_the_new_backup),
     "bank gc": Row("--run", "deleted", lambda world: not world.stored("/chunks/{old}"), World.leave_garbage),
     "bank lock": Row("--run -o json", '"version"'),
-    "bank key ls": Row("", "{a}", before=World.add_keys),
+    "bank key list": Row("", "{a}", before=World.add_keys),
     "bank key generate": Row("new.key", "created", lambda world: Path("new.key").read_bytes()),
     "bank key add": Row("c.key", "{c}", lambda world: world.has_keys("abc"), World.add_keys),
     "bank key remove": Row("{a}", "{a}", lambda world: world.has_keys("b"), World.add_keys),
@@ -192,6 +193,7 @@ ROWS = {
     "crds": Row("", "CustomResourceDefinition"),
     "version": Row("", "cinderbank"),
 }
+ROWS |= {alias: ROWS[name] for alias, name in registry.ALIASES.items()}
 LOSSES = {"stdout closed": closed(1), "stdout full": full(1), "stderr closed": closed(2), "stderr full": full(2)}
 
 
