@@ -13,7 +13,7 @@ _PHRASES = (
         "name the file of one",
     ),
     (
-        r"spec\.encryption\.plainBackups: Readable of the BackupBank \(plainBackups: true in a bank file\)",
+        r"spec\.encryption\.plainBackups: Readable of the BackupBank \(plainBackups: true in a bank (?:configuration )?file\)",
         "plainBackups: true in the bank configuration file",
     ),
     (
