@@ -38,9 +38,10 @@ _WORDS = (
     (r"^spec\.source\.bank\.selector", "the search"),
     (r" spec\.source\.bank\.selector", ""),
     (r"(?: and the selector)?,? and make a new VolumeRestore| in a new VolumeRestore", ""),
+    (r" \(backupID or asOf in a VolumeRestore\)", ""),
     (r"\basOf\b", "--as-of"),
     (r"(?<=volumeID or )site\b|(?<=Select one with )site\b", "--site"),
-    (r"\bAdd volumeID\b", "Give volumeID"),
+    (r"\bAdd volumeID\b", "Specify volumeID"),
     (r"\bvolumeID\b", "the volume's ID"),
     (r"\bbackupID\b", "its ID"),
 )

@@ -116,4 +116,4 @@ def test_key_rotate_changes_nothing_if_a_key_is_wrong(s3, warned, keys):
 @pytest.mark.parametrize("options", ["--bank bank.yaml -o json", "--bank=bank.yaml -ojson"])
 def test_options_of_key_may_come_before_its_verb(warned, keys, monkeypatch, options):
     monkeypatch.delenv("CINDERBANK_BANK_FILE")
-    assert warned(f"key {options} ls", "after the verb")["ours"] == [keys[0].id]
+    assert warned(f"key {options} ls", "after the subcommand")["ours"] == [keys[0].id]

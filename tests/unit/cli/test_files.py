@@ -65,7 +65,7 @@ def test_the_backup_is_chosen_as_for_a_restore(files, made):
     said = files("ls", "none", "--as-of", "1h")
     assert "none: no backup matches" in said and not re.search("spec|VolumeRestore|asOf|selector", said)
     made("pvc-2", "blog/data")
-    assert "give blog/data or shop/data" in files("ls", "--claim", "data", code=64)
+    assert "specify blog/data or shop/data" in files("ls", "--claim", "data", code=64)
     assert "is a specific backup" in files("ls", old, "--as-of", "2h", code=64)
     assert "needs a cluster" in files("ls", "backup/db", code=64)
 

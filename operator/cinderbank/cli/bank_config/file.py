@@ -255,8 +255,7 @@ class BankFile(BaseModel):
         if not access or not secret:
             raise InvalidSpec(
                 f"no S3 credentials: {PLACES}, or name files in accessKeyIDFile and secretAccessKeyFile of the bank"
-                " configuration file"
-                + unusable_keys(),
+                " configuration file" + unusable_keys(),
                 reason="CredentialsMissing",
             )
         return S3Credentials(access, secret, token or None, source)

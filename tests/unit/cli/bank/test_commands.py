@@ -49,7 +49,7 @@ def bank_command(*arguments: str) -> int:
     "arguments",
     [
         (),
-        ("list",),
+        ("lst",),
         ("ls", "--limit", "0"),
         ("ls", "--since", "01/02/2026"),
         ("ls", "-o", "yaml"),

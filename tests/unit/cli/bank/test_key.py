@@ -79,7 +79,7 @@ def test_a_key_is_replaced_by_adding_and_removing(encrypted: S3Server, capsys: p
     use("b.key")
     assert key_command("remove", a) == 0
     said = capsys.readouterr().out
-    assert f"key {b} opens all 1 data keys" in said
+    assert f"key {b} decrypts all 1 data keys" in said
     assert f"key {a} was removed" in said
     use("a.key")
     assert cli.main(["bank", "show", BACKUP]) == 66
