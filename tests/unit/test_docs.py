@@ -57,7 +57,7 @@ def test_the_pages_and_sections_that_messages_and_other_files_name_exist() -> No
 
 
 def test_the_source_files_that_the_manual_names_exist() -> None:
-    pages = ROOT.glob("docs/*.md")
+    pages = [*ROOT.glob("docs/*.md"), *ROOT.glob("docs/reference/*.md")]
     named = {(page.name, path) for page in pages for path in re.findall(r"`(\w+/[\w/]+\.py)`", page.read_text())}
     assert named
     tops = (ROOT, ROOT / "operator/cinderbank")
@@ -67,14 +67,15 @@ def test_the_source_files_that_the_manual_names_exist() -> None:
 def test_the_figures_of_the_readme_are_those_of_the_benchmark() -> None:
     readme, peers = (ROOT / "README.md").read_text(), report.read(ROOT / "docs")["peers"]
     assert f"`make bench` on {peers.began[:10]}" in readme
-    rows = re.findall(r"^\| (\d+) GiB, (\d+) % used \| (.*) \|$", readme, re.MULTILINE)
-    assert rows
-    for gib, percent, rest in rows:
-        [case] = [name for name, each in names.VOLUMES.items() if each == ("a", int(gib), int(percent))]
-        action, *shown = rest.replace("*", "").split(" | ")
-        tools = (names.OWN, names.OWN_GLANCE, names.ZLIB, names.ZSTD)
-        found = [summary(peers.measurements, action, tool, case) for tool in tools]
-        assert shown == [f"{each.median:.0f}" if each else "–" for each in found]
+    [case] = [name for name, each in names.VOLUMES.items() if each == ("a", 8, 100)]
+    for title, action in (
+        ("First backup", "backup"),
+        ("Incremental backup without changes", "incremental, nothing changed"),
+        ("Restore", "restore"),
+    ):
+        times = [summary(peers.measurements, action, tool, case).median for tool in (names.OWN, names.ZLIB, names.ZSTD)]
+        cells = [f"**{each:.0f} s**" if each == min(times) else f"{each:.0f} s" for each in times]
+        assert f"| {title} | {' | '.join(cells)} |" in readme
 
 
 def test_the_page_on_security_names_every_resource_that_a_role_opens() -> None:

@@ -7,5 +7,5 @@ from tests.stage.readme import COMMANDS, try_it
 
 
 def test_four_commands_import_list_check_and_export_a_file(tmp_path):
-    assert [line.split()[2] for line in COMMANDS.splitlines()] == ["import", "ls", "check", "export"]
+    assert [line.split()[2] for line in COMMANDS.splitlines()] == ["import", "list", "check", "export"]
     try_it(Path(sys.executable).parent, tmp_path)
