@@ -22,56 +22,87 @@ markdown_extensions:
 nav:
 - Home: index.md
 - Tutorial: tutorial.md
-- Set up:
-  - Install: getting-started.md
+- How to set up:
+  - Install and uninstall: getting-started.md
   - Upgrade: upgrade.md
-  - What a cloud must allow: clouds.md
   - Set up a bank: banks.md
-  - Choose an S3 store: stores.md
-  - Encrypt a bank: encryption.md
-  - Lock backups: locks.md
-  - Keep copies: copies.md
-  - Use Argo CD or Flux: gitops.md
-  - Size an installation: sizing.md
-- Back up:
-  - Back up on a schedule: policies.md
-  - Who may delete a backup: ownership.md
-  - Back up servers and databases: servers.md
-  - Back up claims: kubernetes-volumes.md
-  - Test your backups: verification.md
-- Restore:
-  - Restore a volume: restore.md
-  - Get single files back: files.md
-  - Take an application back in time: rollback.md
-  - Recover a lost site: disaster-recovery.md
-  - Recover databases: databases.md
-  - Fail back to the first site: failback.md
-  - Recover from stolen keys: stolen-keys.md
-- Operate:
-  - Use the web page: ui.md
-  - Troubleshoot: troubleshooting.md
-  - Act on an alert: alerts.md
-  - Work without Kubernetes: bank-cli.md
-  - Keep a bank in a directory: directory-banks.md
+  - Choose an object store: stores.md
+  - Back up to a directory: directory-banks.md
+  - Encrypt backups: encryption.md
+  - Make backups immutable: locks.md
+  - Copy to another bank: copies.md
+  - Use GitOps: gitops.md
+- How to back up:
+  - Schedules and retention: policies.md
+  - Back up PVCs: kubernetes-volumes.md
+  - Back up servers: servers.md
+  - Back up databases with hooks: hooks.md
   - Import a disk image: import.md
-  - Credentials, times and confirmations: credentials.md
-- Understand:
+  - Verify and repair backups: verification.md
+  - Delete backups: ownership.md
+- How to restore:
+  - Restore a volume: restore.md
+  - Restore a PVC: restore-pvc.md
+  - Restore individual files: files.md
+  - Roll back a StatefulSet: rollback.md
+  - Disaster recovery: disaster-recovery.md
+  - Recover databases: databases.md
+  - Failback: failback.md
+  - Recover from ransomware: stolen-keys.md
+- How to operate:
+  - Use the web UI: ui.md
+  - Monitoring and alerts: alerts.md
+  - Troubleshoot: troubleshooting.md
+  - Work without Kubernetes: bank-cli.md
+- Concepts:
   - How it works: how-it-works.md
-  - Transport: transport.md
-  - Quota: quota.md
-  - Security: security.md
+  - Glossary: glossary.md
+  - Transports: transport.md
+  - Security model: security.md
+  - Limits and sizing: sizing.md
   - Comparison: comparison.md
 - Reference:
-  - Commands: reference/commands.md
-  - Custom resources: reference/custom-resources.md
-  - Settings: reference/settings.md
-  - Metrics: reference/metrics.md
-  - S3 stores: reference/s3-stores.md
-  - Python API: reference/python.md
-  - Bank format: bank-format.md
-  - Benchmarks: benchmarks.md
-- Develop:
+  - CLI and API:
+    - Commands: reference/commands.md
+    - Bank commands: reference/bank-commands.md
+    - Credentials, times and confirmations: credentials.md
+    - Exit codes: reference/exit-codes.md
+    - Custom resources: reference/custom-resources.md
+    - Condition reasons: reference/reasons.md
+    - Metrics: reference/metrics.md
+    - Web UI: reference/web-ui.md
+    - Python API: reference/python.md
+  - Installation:
+    - Installation options: reference/installation.md
+    - Settings: reference/settings.md
+    - RBAC: reference/rbac.md
+    - Threat model: reference/security.md
+    - Cloud requirements: clouds.md
+    - Quota: quota.md
+    - GitOps: reference/gitops.md
+    - Compatibility and deprecations: reference/compatibility.md
+  - Backups and restores:
+    - Policies, retention and ownership: reference/policies.md
+    - Sets, servers and hooks: reference/hooks.md
+    - Restores and the catalog: reference/restore.md
+    - PVCs: reference/pvcs.md
+    - Rollback: reference/rollback.md
+    - Disaster recovery and failback: reference/recovery.md
+    - Transports: reference/transports.md
+    - Timeouts and queues: reference/timeouts.md
+  - Banks:
+    - Bank configuration: reference/bank-configuration.md
+    - Maintenance, copies and Object Lock: reference/banks.md
+    - Checks and drills: reference/verification.md
+    - S3 stores: reference/s3-stores.md
+    - Bank format: bank-format.md
+  - Performance:
+    - Benchmarks: benchmarks.md
+    - Sizing calculation: reference/sizing.md
+- Development:
   - Internals: internals.md
+  - Concurrency: concurrency.md
+  - Security checks: security-checks.md
   - Testing: testing.md
   - Decisions:
     - adr/0001-record-decisions.md

@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 56b43d2ddae3acfd
+    cinderbank.io/schema-hash: bf2da637270faa9a
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -37,11 +37,11 @@ spec:
       jsonPath: .status.conditions[?(@.type=="Ready")].status
     - name: Reason
       type: string
-      description: Why the object is ready or not, in a word
+      description: Reason of the Ready condition
       jsonPath: .status.conditions[?(@.type=="Ready")].reason
     - name: Site
       type: string
-      description: Site that writes with this object
+      description: Name of this site
       jsonPath: .spec.site
     - name: Bucket
       type: string
@@ -73,12 +73,12 @@ spec:
       jsonPath: .metadata.creationTimestamp
     - name: Endpoint
       type: string
-      description: The S3 store
+      description: URL of the S3 endpoint
       jsonPath: .spec.s3.endpoint
       priority: 1
     - name: Prefix
       type: string
-      description: Folder in the bucket
+      description: Key prefix in the bucket
       jsonPath: .spec.s3.prefix
       priority: 1
     - name: Own
@@ -103,23 +103,23 @@ spec:
       priority: 1
     - name: At
       type: string
-      description: It shows the bank as it was then, read-only
+      description: Time of the read-only point-in-time view
       jsonPath: .spec.at
       priority: 1
     - name: Bank-ID
       type: string
-      description: Id of the bank
+      description: ID of the bank
       jsonPath: .status.bankID
       priority: 1
     - name: Message
       type: string
-      description: Why the object is ready or not
+      description: Message of the Ready condition
       jsonPath: .status.conditions[?(@.type=="Ready")].message
       priority: 1
     schema:
       openAPIV3Schema:
-        description: 'BackupBank is a place where backups are stored: a bucket of an S3 store, or a folder
-          in it. Deleting the object deletes nothing in the bucket.'
+        description: BackupBank is a backup repository in an S3 bucket, or under a prefix of one. Deleting
+          the object does not delete any data in the bucket.
         type: object
         required:
         - spec
@@ -128,12 +128,13 @@ spec:
             description: 'cinderbank.io/v1alpha1: group and version of this object.'
             type: string
           kind:
-            description: 'BackupBank: what this object is.'
+            description: 'BackupBank: the kind of this object.'
             type: string
           metadata:
             type: object
           spec:
-            description: The bucket, and the site that writes to it with this object.
+            description: Location and settings of the bank, and the name under which this site writes
+              to it.
             type: object
             required:
             - s3
@@ -147,7 +148,7 @@ spec:
                 - bucket
                 properties:
                   endpoint:
-                    description: URL of the S3 store without the bucket, for example https://s3.example.org:9000.
+                    description: URL of the S3 endpoint without the bucket, for example https://s3.example.org:9000.
                     type: string
                     maxLength: 512
                     x-kubernetes-validations:
@@ -162,7 +163,7 @@ spec:
                         tenant:bucket)'
                       rule: self.matches(r'^[A-Za-z0-9._:-]+$')
                   prefix:
-                    description: Folder in the bucket for this bank, for example backups/team-a. Cannot
+                    description: Key prefix of this bank in the bucket, for example backups/team-a. Cannot
                       be changed.
                     type: string
                     maxLength: 256
@@ -171,7 +172,8 @@ spec:
                         a part
                       rule: self.matches(r'^/?([^./\x00-\x1f\x7f][^/\x00-\x1f\x7f]*|\.[^./\x00-\x1f\x7f][^/\x00-\x1f\x7f]*|\.\.[^/\x00-\x1f\x7f]+)(/([^./\x00-\x1f\x7f][^/\x00-\x1f\x7f]*|\.[^./\x00-\x1f\x7f][^/\x00-\x1f\x7f]*|\.\.[^/\x00-\x1f\x7f]+))*/?$')
                   region:
-                    description: Region of the bucket, for example eu-west-1. Detected if not set.
+                    description: Region of the bucket, for example eu-west-1. If unset, the region is
+                      detected.
                     type: string
                     maxLength: 64
                     minLength: 1
@@ -191,8 +193,8 @@ spec:
                             openstack
                           rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?([.][a-z0-9]([a-z0-9-]*[a-z0-9])?)*$')
                   webIdentity:
-                    description: 'Instead of credentialsSecretRef: temporary credentials of a role, which
-                      the operator gets and renews itself.'
+                    description: A role for which the operator obtains and renews temporary credentials.
+                      Set either this field or credentialsSecretRef.
                     type: object
                     required:
                     - roleARN
@@ -205,16 +207,16 @@ spec:
                         - message: must be an ARN, such as arn:aws:iam::123456789012:role/backups
                           rule: self.matches(r'^arn:[A-Za-z0-9:/_+=.@-]+$')
                       stsEndpoint:
-                        description: 'URL of the Security Token Service, one of those that the administrator
-                          allows. Unset: the first of them.'
+                        description: URL of the Security Token Service (STS). It must be one of the endpoints
+                          that the administrator allows, and defaults to the first of them.
                         type: string
                         maxLength: 512
                         x-kubernetes-validations:
                         - message: must be a URL, such as https://sts.amazonaws.com
                           rule: self.matches(r'^https?://([A-Za-z0-9._-]+|\[[0-9a-fA-F:]+\])(:[0-9]{1,5})?(/[A-Za-z0-9._~-]+)*/?$')
                   caSecretRef:
-                    description: CA certificates that the store's certificate is checked with, if it is
-                      not from a public CA.
+                    description: Secret with the CA certificates that verify the TLS certificate of the
+                      object store. It is needed only for a private CA.
                     type: object
                     required:
                     - name
@@ -236,12 +238,12 @@ spec:
                         - message: 'must be a key of the Secret: letters, digits, dots, - and _'
                           rule: self.matches(r'^[A-Za-z0-9._-]+$')
                   insecureSkipVerify:
-                    description: 'Do not verify the store''s TLS certificate. For tests only: anyone on
-                      the network path can then read and change the data.'
+                    description: Disables verification of the object store's TLS certificate. Use it only
+                      for tests, because anyone on the network path can then read and change the data.
                     type: boolean
                   addressing:
-                    description: 'Position of the bucket in URLs: Path (https://store/bucket/key), Virtual
-                      (https://bucket.store/key), or Auto, which is right for most stores.'
+                    description: 'S3 addressing style: Path (https://store/bucket/key), Virtual (https://bucket.store/key),
+                      or Auto, which works with most object stores.'
                     type: string
                     default: Auto
                     enum:
@@ -249,22 +251,23 @@ spec:
                     - Path
                     - Virtual
                   serverSideEncryption:
-                    description: 'Asks the store to encrypt each object that is written. Unset: as the
-                      bucket is configured.'
+                    description: Requests server-side encryption for each object that is written. It does
+                      not replace spec.encryption. If unset, the configuration of the bucket applies.
                     type: object
                     required:
                     - algorithm
                     properties:
                       algorithm:
-                        description: AES256 for keys of the store, aws:kms or aws:kms:dsse for a key in
-                          its key management.
+                        description: AES256 uses keys that the object store manages (SSE-S3). aws:kms
+                          and aws:kms:dsse use a key in its key management service (SSE-KMS).
                         type: string
                         enum:
                         - AES256
                         - aws:kms
                         - aws:kms:dsse
                       keyID:
-                        description: 'Id, alias or ARN of that key. Unset: the default key of the store.'
+                        description: ID, alias or ARN of the KMS key. If unset, the object store uses
+                          its default key.
                         type: string
                         maxLength: 2048
                         minLength: 1
@@ -272,9 +275,9 @@ spec:
                     - message: keyID needs the algorithm aws:kms or aws:kms:dsse
                       rule: '!has(self.keyID) || self.algorithm != ''AES256'''
                   storageClass:
-                    description: Storage class of new chunks, for example STANDARD_IA. It must be one
-                      that is read at once, not an archive. Other objects are small and keep the default
-                      class.
+                    description: S3 storage class of new chunks, for example STANDARD_IA. The class must
+                      allow immediate reads, so archive classes are not supported. Other objects are small
+                      and use the default class.
                     type: string
                     maxLength: 64
                     minLength: 1
@@ -302,25 +305,26 @@ spec:
                 - message: must be a short name of lower-case letters, digits and -, such as paris-1
                   rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?$')
               accessMode:
-                description: ReadWrite, or ReadOnly to only restore from the bank of another site; the
-                  S3 credentials then need no write permission. Can be changed.
+                description: ReadWrite allows backups and restores. ReadOnly allows only restores, for
+                  example from the bank of another site, and the S3 credentials then need no write permission.
+                  Can be changed.
                 type: string
                 default: ReadWrite
                 enum:
                 - ReadWrite
                 - ReadOnly
               encryption:
-                description: 'Encrypts new backups with AES-256-GCM. Can be added later, but not removed.
-                  Unset: backups are stored unencrypted.'
+                description: Encrypts new backups on the client side with AES-256-GCM. Can be added later,
+                  but not removed. If unset, backups are stored unencrypted.
                 type: object
                 required:
                 - keySecretRef
                 properties:
                   keySecretRef:
-                    description: 'Secret with the keys that open the bank. Each entry is one key: 32 random
-                      bytes, or their base64 (`cinderbank bank key generate` creates one). Any of the
-                      keys opens all backups. Store a copy of one outside of the cluster: without a key
-                      the backups are lost.'
+                    description: Secret with the encryption keys of the bank. Each entry is one key of
+                      32 random bytes, raw or in base64 (`cinderbank bank key generate` creates one).
+                      Any of the keys decrypts all backups. Keep a copy of a key outside the cluster,
+                      because the backups cannot be restored without one.
                     type: object
                     required:
                     - name
@@ -344,7 +348,7 @@ spec:
                     - Readable
               chunkSizeMiB:
                 description: Size in MiB of the chunks that a volume is split into (1, 2, 4, 8 or 16).
-                  With small chunks more unchanged data is found; large ones need fewer requests. Applies
+                  Small chunks deduplicate better, and large chunks need fewer requests. A change applies
                   to new backups.
                 type: integer
                 format: int64
@@ -356,49 +360,53 @@ spec:
                 - 8
                 - 16
               patches:
-                description: 'Stores only the changed blocks of a chunk. Unset: on in a bank that was
-                  created with patches, as all new ones are. Upgrade every site of an older bank before
-                  you set it: versions before 0.3.0 cannot read such backups. Applies to new backups.'
+                description: If true, new backups store only the changed blocks of a chunk. If unset,
+                  patches are enabled if the bank was created with them, as all new banks are. Before
+                  you enable them in an older bank, upgrade every site that uses it, because versions
+                  before 0.3.0 cannot read such backups.
                 type: boolean
               limits:
                 description: Limits for the transfers of this bank. A change applies to new transfers.
                 type: object
                 properties:
                   concurrentTransfers:
-                    description: 'Maximum number of transfers of this bank that run at once. The limit
-                      of the operator (CINDERBANK_MAX_CONCURRENT_TRANSFERS) holds as well. Unset: only
-                      that limit holds.'
+                    description: Maximum number of concurrent transfers of this bank. The limit of the
+                      operator (CINDERBANK_MAX_CONCURRENT_TRANSFERS) applies whether or not this field
+                      is set.
                     type: integer
                     format: int64
                     maximum: 1000
                     minimum: 1
                   bandwidthMiBPerSecond:
-                    description: 'Maximum bandwidth between this operator and the bank in MiB per second,
-                      in each direction, for all transfers together. Each transfer gets an equal share:
-                      this value divided by concurrentTransfers, or by the limit of the operator, even
-                      while fewer transfers run. A value with which a transfer could never end is rejected
-                      (LimitsTooLow). Unset: no limit.'
+                    description: Maximum total bandwidth between this operator and the bank, in MiB per
+                      second in each direction. Each transfer gets this value divided by concurrentTransfers
+                      (or by the limit of the operator), even while fewer transfers are running. A value
+                      that is too low for a transfer to finish is rejected with the reason LimitsTooLow.
+                      If unset, bandwidth is not limited.
                     type: integer
                     format: int64
                     maximum: 1048576
                     minimum: 1
                   concurrentRequests:
-                    description: 'Maximum number of requests that each transfer, check or collection has
-                      in flight to this bank. Unset: about 6 for a store nearby, and for a distant one
-                      as many as fit into the memory of a Job, about 40. SlowDown lowers both.'
+                    description: Maximum number of concurrent S3 requests of each transfer, check or garbage
+                      collection. If unset, it is about 6 for a low-latency object store, and up to about
+                      40 (as many as fit into the memory of a Job) for a high-latency one. In either case,
+                      SlowDown responses reduce the number.
                     type: integer
                     format: int64
                     maximum: 1000
                     minimum: 1
               validation:
-                description: 'Regular validation: tests whether the bank can be used.'
+                description: Settings of the periodic validation, which tests whether the bank can be
+                  used.
                 type: object
                 default:
                   interval: 5m
                 properties:
                   interval:
-                    description: Time between two validations, for example 5m. A ReadWrite bank is validated
-                      at least every 6 hours, which shows other clusters that its backups have an owner.
+                    description: Interval between validations, for example 5m. A ReadWrite bank is validated
+                      at least every 6 hours, which tells other clusters that the owner of its backups
+                      is still active.
                     type: string
                     default: 5m
                     maxLength: 24
@@ -410,7 +418,7 @@ spec:
                         + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
                         ''))].all(s, s >= 1 && s <= 2592000)
               catalog:
-                description: 'RecoveryPoints: which backups of the bank are mirrored as objects.'
+                description: Controls which backups in the bank are mirrored as RecoveryPoint objects.
                 type: object
                 default:
                   interval: 10m
@@ -418,8 +426,9 @@ spec:
                   suspend: false
                 properties:
                   interval:
-                    description: Time between two syncs with the bank, for example 10m. Completed VolumeBackups
-                      are compared with the bank as often, whatever the other fields here say.
+                    description: Interval between catalog syncs, for example 10m. The operator compares
+                      Completed VolumeBackups with the bank at the same interval, regardless of the other
+                      catalog settings.
                     type: string
                     default: 10m
                     maxLength: 24
@@ -431,24 +440,27 @@ spec:
                         + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
                         ''))].all(s, s >= 1 && s <= 2592000)
                   maxEntries:
-                    description: Maximum number of RecoveryPoints, apart from those of everyVolume. The
-                      newest backups that match the selector get one. With 0 there are none at all.
+                    description: Maximum number of RecoveryPoints, not counting those that everyVolume
+                      adds. The newest backups that match the selector get one. The value 0 disables all
+                      RecoveryPoints.
                     type: integer
                     format: int64
                     default: 1000
                     maximum: 10000
                     minimum: 0
                   everyVolume:
-                    description: The newest readable backup of each volume, for up to 10000 volumes, gets
-                      a RecoveryPoint even beyond maxEntries. `cinderbank restore --all` needs that. Defaults
-                      to true, unless maxEntries was changed. It has no effect with selector.tags.
+                    description: If true, the newest readable backup of each volume gets a RecoveryPoint
+                      even beyond maxEntries, for up to 10000 volumes. `cinderbank restore --all-volumes`
+                      requires this. Defaults to true, unless maxEntries was changed. It has no effect
+                      if selector.tags is set.
                     type: boolean
                   selector:
-                    description: 'Selects the backups that get a RecoveryPoint. Unset: all backups.'
+                    description: Selects the backups that get a RecoveryPoint. If unset, all backups match.
                     type: object
                     properties:
                       sites:
-                        description: 'Only backups of these sites. Empty: of all sites.'
+                        description: Selects only backups that these sites wrote. If empty, all sites
+                          match.
                         type: array
                         items:
                           type: string
@@ -459,8 +471,8 @@ spec:
                             rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?$')
                         maxItems: 64
                       volumeIDs:
-                        description: 'Only backups of these volumes, by their ids in Cinder. Empty: of
-                          all volumes.'
+                        description: Selects only backups of the volumes with these Cinder IDs. If empty,
+                          all volumes match.
                         type: array
                         items:
                           type: string
@@ -471,7 +483,7 @@ spec:
                             rule: self.matches(r'^[0-9a-fA-F]{8}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{12}$')
                         maxItems: 256
                       tags:
-                        description: Only backups that have all of these tags (VolumeBackup.spec.tags).
+                        description: Selects only backups that have all of these tags (VolumeBackup.spec.tags).
                           Tags are stored in the manifest, so the operator reads each backup once, and
                           again after a restart.
                         type: object
@@ -483,8 +495,9 @@ spec:
                         - message: a tag's name must have 1 to 63 characters
                           rule: self.all(key, key.size() >= 1 && key.size() <= 63)
                       maxAge:
-                        description: Only backups that started within this time, for example 168h. Older
-                          ones are not even listed, which makes the sync of a large bank cheap.
+                        description: Selects only backups that started at most this long ago, for example
+                          168h. Older backups are not listed, which reduces the cost of syncing a large
+                          bank.
                         type: string
                         maxLength: 24
                         x-kubernetes-validations:
@@ -499,7 +512,8 @@ spec:
                       set maxEntries to 0.
                     type: boolean
               maintenance:
-                description: Frees space in the bank and checks it. Never runs if accessMode is ReadOnly.
+                description: Settings of garbage collection and scheduled checks. Neither runs if accessMode
+                  is ReadOnly.
                 type: object
                 default:
                   interval: 24h
@@ -510,7 +524,8 @@ spec:
                   suspend: false
                 properties:
                   interval:
-                    description: Time between two collections, for example 24h.
+                    description: Interval between garbage collections, for example 24h. Garbage collection
+                      deletes the chunks of deleted and aborted backups.
                     type: string
                     default: 24h
                     maxLength: 24
@@ -522,23 +537,23 @@ spec:
                         + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
                         ''))].all(s, s >= 1 && s <= 2592000)
                   maxDeletePercent:
-                    description: A collection that would delete a larger share of all chunks, in percent,
-                      deletes nothing and reports an error.
+                    description: Safety limit for garbage collection. If it would delete more than this
+                      percentage of all chunks, it deletes nothing and reports an error.
                     type: integer
                     format: int64
                     default: 50
                     maximum: 100
                     minimum: 1
                   check:
-                    description: 'BankChecks of the whole bank. The first one is created one interval
-                      after the BackupBank. The newest 3 are kept.     '
+                    description: Schedules BankChecks of the whole bank. The first one is created one
+                      interval after the BackupBank was created. The newest 3 are kept.
                     type: object
                     default:
                       interval: 168h
                       level: Existence
                     properties:
                       interval:
-                        description: Time between two BankChecks, for example 168h.
+                        description: Interval between BankChecks, for example 168h.
                         type: string
                         default: 168h
                         maxLength: 24
@@ -560,19 +575,20 @@ spec:
                         - Sample
                         - Full
                       samplePercent:
-                        description: 'For level Sample: the share of chunks that each BankCheck reads,
-                          in percent. Each BankCheck continues where the last one ended, so 100/samplePercent
-                          BankChecks read everything.'
+                        description: Percentage of chunks that each BankCheck reads at level Sample. Each
+                          BankCheck continues where the previous one ended, so all data is read after
+                          100/samplePercent BankChecks.
                         type: integer
                         format: int64
                         maximum: 100
                         minimum: 1
                     x-kubernetes-validations:
-                    - message: samplePercent goes with level Sample, and only with it
+                    - message: samplePercent is required with level Sample, and not allowed otherwise
                       rule: has(self.samplePercent) == (has(self.level) && self.level == 'Sample')
                   suspend:
-                    description: Stops collections and checks. If several ReadWrite BackupBanks use the
-                      same bank, one of them with maintenance is enough; more do no harm.
+                    description: Suspends garbage collection and scheduled checks. If several ReadWrite
+                      BackupBanks use the same bank, only one of them needs to run maintenance, but it
+                      is safe for all of them to run it.
                     type: boolean
               copyTo:
                 description: Another BackupBank, which gets a copy of every backup of spec.site. It must
@@ -598,32 +614,34 @@ spec:
                     - Refused
                     - Allowed
               lock:
-                description: 'Locks each new backup and copy in this bank, so that not even these S3 keys
-                  can destroy it. Can be changed; existing locks stay. Unset: nothing is locked.'
+                description: Makes each new backup and copy in this bank immutable with S3 Object Lock,
+                  so that even the bank's own S3 credentials cannot destroy it. The bucket must have Object
+                  Lock enabled. A change does not affect existing locks. If unset, nothing is locked.
                 type: object
                 required:
                 - mode
                 - days
                 properties:
                   mode:
-                    description: 'Compliance: nobody can end a lock, not even the owner of the store.
-                      Governance: whoever has the right s3:BypassGovernanceRetention can, and on MinIO
-                      whoever may set a lock.'
+                    description: Object Lock retention mode. With Compliance, nobody can remove a lock,
+                      not even the owner of the object store. With Governance, users with the permission
+                      s3:BypassGovernanceRetention can remove it. On MinIO, anyone who may set a lock
+                      can also remove a Governance lock.
                     type: string
                     enum:
                     - Compliance
                     - Governance
                   days:
-                    description: Each backup can be restored for at least this many days after it was
-                      made. Its objects are locked, and paid for, up to 11 days longer.
+                    description: Minimum number of days for which each backup is immutable after it was
+                      created. Its objects stay locked, and incur storage costs, for up to 11 more days.
                     type: integer
                     format: int64
                     maximum: 3650
                     minimum: 1
               at:
-                description: Opens a bucket with versions as it was at this time, for example 2026-03-01T04:00:00Z,
-                  to restore after its objects were deleted or overwritten. `cinderbank bank history`
-                  finds the time. The bank is then ReadOnly, whatever accessMode says.
+                description: Opens a point-in-time view of a versioned bucket, for example 2026-03-01T04:00:00Z.
+                  Use it to restore after objects were deleted or overwritten; `cinderbank bank history`
+                  helps to find the time. The bank is then read-only, regardless of accessMode.
                 type: string
                 format: date-time
             x-kubernetes-validations:
@@ -638,10 +656,10 @@ spec:
               message: at can be changed, but not added or removed; create another BackupBank for the
                 same bucket
               rule: has(oldSelf.at) == has(self.at)
-            - message: a BackupBank with at only restores; `cinderbank bank copy --at` copies
+            - message: a BackupBank with at only restores; to copy, use `cinderbank bank copy --bucket-time`
               rule: '!has(self.at) || !has(self.copyTo)'
           status:
-            description: What the operator found in the bank; written by the operator only.
+            description: The observed state of the bank. Only the operator writes it.
             type: object
             properties:
               observedGeneration:
@@ -656,7 +674,8 @@ spec:
                   newest data key was found missing from the bucket.
                 type: array
                 items:
-                  description: One statement about the object. `kubectl wait` and GitOps tools read it.
+                  description: A standard Kubernetes condition, which `kubectl wait` and GitOps tools
+                    can read.
                   type: object
                   required:
                   - type
@@ -666,23 +685,24 @@ spec:
                   - lastTransitionTime
                   properties:
                     type:
-                      description: 'What the condition is about: Ready, Reconciling, Stalled and others.'
+                      description: Type of the condition, such as Ready, Reconciling or Stalled.
                       type: string
                       maxLength: 316
                     status:
-                      description: True, False or Unknown.
+                      description: 'Status of the condition: True, False or Unknown.'
                       type: string
                       enum:
                       - 'True'
                       - 'False'
                       - Unknown
                     reason:
-                      description: One stable CamelCase word that says why. A script may compare it.
+                      description: Machine-readable reason in CamelCase. It is stable, so scripts can
+                        rely on it.
                       type: string
                       maxLength: 1024
                       minLength: 1
                     message:
-                      description: An explanation for people, with what to do. The wording may change
+                      description: Human-readable explanation, including what to do. The wording may change
                         in any release.
                       type: string
                       maxLength: 32768
@@ -700,19 +720,19 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               bankID:
-                description: Id of the bank, which is stored in the bucket. If the bucket suddenly has
-                  another id, the operator stops using it, so that two banks are never mixed.
+                description: ID of the bank, which is stored in the bucket. If the ID in the bucket changes,
+                  the operator stops using the bank, so that two banks are never mixed.
                 type: string
                 maxLength: 64
               writerID:
-                description: 'Id by which other clusters know this one in the bank: the uid of the namespace
-                  kube-system, or that of this BackupBank if the operator may not read it.'
+                description: ID that identifies this cluster in the bank. It is the UID of the namespace
+                  kube-system, or the UID of this BackupBank if the operator may not read that namespace.
                 type: string
                 maxLength: 64
               concurrentWriters:
-                description: Other clusters that have written as spec.site while this BackupBank did.
-                  Each is listed until 30 days after its last write. Until then it may own backups, so
-                  only those that this namespace has made are deleted.
+                description: Other clusters that have written under the same site name while this BackupBank
+                  was writing. Each is listed for 30 days after its last write. During that time it may
+                  own backups, so only backups that this namespace created are deleted.
                 type: array
                 items:
                   type: string
@@ -727,13 +747,13 @@ spec:
                 description: True if new backups store only the changed blocks of a chunk; see spec.patches.
                 type: boolean
               counts:
-                description: Contents of the bank, of all sites.
+                description: Statistics of the backups of all sites, as of the last validation.
                 type: object
                 required:
                 - backups
                 properties:
                   backups:
-                    description: Number of backups; 100000 stands for that many or more.
+                    description: Number of backups, counted up to 100000.
                     type: integer
                     format: int64
                     minimum: 0
@@ -745,11 +765,11 @@ spec:
                     format: int64
                     minimum: 0
                   stored:
-                    description: storedBytes in a readable form, for example 1.2 TiB.
+                    description: storedBytes in human-readable form, for example 1.2 TiB.
                     type: string
                     maxLength: 32
                   newestBackupID:
-                    description: Id of the newest backup.
+                    description: ID of the newest backup.
                     type: string
                     maxLength: 26
                   newestSnapshotTime:
@@ -757,13 +777,13 @@ spec:
                     type: string
                     format: date-time
               siteCounts:
-                description: Contents of the bank that belong to spec.site.
+                description: Statistics of the backups of spec.site, as of the last validation.
                 type: object
                 required:
                 - backups
                 properties:
                   backups:
-                    description: Number of backups; 100000 stands for that many or more.
+                    description: Number of backups, counted up to 100000.
                     type: integer
                     format: int64
                     minimum: 0
@@ -775,11 +795,11 @@ spec:
                     format: int64
                     minimum: 0
                   stored:
-                    description: storedBytes in a readable form, for example 1.2 TiB.
+                    description: storedBytes in human-readable form, for example 1.2 TiB.
                     type: string
                     maxLength: 32
                   newestBackupID:
-                    description: Id of the newest backup.
+                    description: ID of the newest backup.
                     type: string
                     maxLength: 26
                   newestSnapshotTime:
@@ -787,7 +807,8 @@ spec:
                     type: string
                     format: date-time
               capabilities:
-                description: Features of the S3 store, as tested.
+                description: Tested features of the object store. The test runs at the first validation,
+                  after a change of the spec and after an error, unless accessMode is ReadOnly.
                 type: object
                 required:
                 - conditionalPut
@@ -805,15 +826,15 @@ spec:
                     type: boolean
                     default: true
                   conditionalPut:
-                    description: True if the store can refuse to overwrite an object (If-None-Match),
+                    description: True if the object store can refuse to overwrite an object (If-None-Match),
                       also when several clients write at once. The bank is safe without it.
                     type: boolean
                   rangeReads:
-                    description: 'Deprecated, without a successor: the bank does not need reads of a part
-                      of an object, so they are not tested.'
+                    description: Deprecated, without a replacement. The bank does not require range reads,
+                      so they are not tested.
                     type: boolean
               encryption:
-                description: Encryption of the bank, and the keys that open it.
+                description: Encryption state of the bank, and the IDs of its keys. Key IDs are not secret.
                 type: object
                 required:
                 - encrypted
@@ -823,22 +844,22 @@ spec:
                     description: True if new backups are encrypted.
                     type: boolean
                   keyIDs:
-                    description: Ids of the keys that open the bank; `cinderbank bank key ls` lists them,
-                      too.
+                    description: IDs of the encryption keys of the bank, as shown by `cinderbank bank
+                      key list`.
                     type: array
                     items:
                       type: string
                       maxLength: 16
                     maxItems: 64
                   newestDataKeyID:
-                    description: Id of the data key that encrypts new backups, as found by the last validation.
+                    description: ID of the data key that encrypts new backups, as found by the last validation.
                       Older data keys are never used for new backups again, even if objects in the bucket
                       are changed or deleted.
                     type: string
                     maxLength: 32
                     pattern: ^[0-9a-f]{32}$
                   removedKeyIDs:
-                    description: Ids of keys that were in the Secret when they were removed from the bank.
+                    description: IDs of keys that were in the Secret when they were removed from the bank.
                       They are never used again, whatever the bucket contains.
                     type: array
                     items:
@@ -850,49 +871,51 @@ spec:
                 type: string
                 format: date-time
               maintenance:
-                description: Result of the last collection, which frees space in the bank.
+                description: Result of the last garbage collection.
                 type: object
                 properties:
                   lastRunTime:
-                    description: When the last collection ended.
+                    description: When the last garbage collection finished.
                     type: string
                     format: date-time
                   freedObjects:
-                    description: Number of objects that it deleted.
+                    description: Number of objects that the last garbage collection deleted.
                     type: integer
                     format: int64
                     minimum: 0
                   freedBytes:
-                    description: Size of these objects in bytes. The store may free the space later.
+                    description: Size of these objects in bytes. The object store may free the space later.
                     type: integer
                     format: int64
                     minimum: 0
                   refusedDeletes:
-                    description: Number of objects that the store refused to delete (because of an object
-                      lock or a policy); the next collection tries again.
+                    description: Number of objects that the object store refused to delete because of
+                      Object Lock or an access policy. The next garbage collection tries again.
                     type: integer
                     format: int64
                     minimum: 0
                   complete:
-                    description: False if there is more to free; the next collection continues.
+                    description: False if unused data remains. The next garbage collection continues with
+                      it.
                     type: boolean
                     default: true
                   keptVolumes:
-                    description: Number of volumes for which nothing was freed, because something that
-                      may need their chunks is lost or cannot be read. The next collection tries again.
+                    description: Number of volumes that were skipped because metadata that may refer to
+                      their chunks is missing or unreadable. The next garbage collection tries again.
                     type: integer
                     format: int64
                     minimum: 0
                   keptMessage:
-                    description: The reason for the first of these volumes, with the command that helps.
+                    description: Why the first of these volumes was skipped, and the command that resolves
+                      the problem.
                     type: string
                     maxLength: 1024
                   refusedReason:
-                    description: Why the collection failed and deleted nothing; unset if it ran.
+                    description: Why garbage collection failed and deleted nothing. Unset if it succeeded.
                     type: string
                     maxLength: 64
                   refusedMessage:
-                    description: The same in words, with the way out.
+                    description: Human-readable explanation of the failure, and how to resolve it.
                     type: string
                     maxLength: 1024
               nextCheckTime:
@@ -932,12 +955,12 @@ spec:
                     format: int64
                     minimum: 0
                   volumes:
-                    description: Number of volumes that these backups are of, counted up to 20000.
+                    description: Number of volumes that these backups belong to, counted up to 20000.
                     type: integer
                     format: int64
                     minimum: 0
                   volumesLeftOut:
-                    description: Number of these volumes without a RecoveryPoint. 0 means that the catalogue
+                    description: Number of these volumes without a RecoveryPoint. 0 means that the catalog
                       shows every volume.
                     type: integer
                     format: int64
@@ -962,8 +985,8 @@ spec:
                     format: int64
                     minimum: 0
                   foreignKeys:
-                    description: 'Deprecated, without a successor: keys among the seals that are not seals
-                      are ignored, and not counted.'
+                    description: Deprecated, without a replacement. Unrelated objects among the commit
+                      records are ignored and not counted.
                     type: integer
                     format: int64
                     minimum: 0
@@ -972,7 +995,7 @@ spec:
                     type: string
                     maxLength: 64
                   message:
-                    description: The same in words, with the way out.
+                    description: Human-readable explanation of the failure, and how to resolve it.
                     type: string
                     maxLength: 1024
                   observedRequest:
@@ -1000,11 +1023,11 @@ spec:
                     format: int64
                     minimum: 0
                   oldestMissingID:
-                    description: Id of the oldest backup without a copy; unset if every backup has one.
+                    description: ID of the oldest backup without a copy; unset if every backup has one.
                     type: string
                     maxLength: 26
                     x-kubernetes-validations:
-                    - message: 'must be a backup id: 26 upper-case letters and digits, as in status.backupID
+                    - message: 'must be a backup ID: 26 upper-case letters and digits, as in status.backupID
                         of a VolumeBackup'
                       rule: self.matches(r'^[0-9A-HJKMNP-TV-Z]{26}$')
                   oldestMissingTime:
@@ -1020,7 +1043,7 @@ spec:
                     type: string
                     maxLength: 64
                   message:
-                    description: The same in words, with the way out.
+                    description: Human-readable explanation of the failure, and how to resolve it.
                     type: string
                     maxLength: 1024
             default:

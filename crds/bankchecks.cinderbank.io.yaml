@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: ce3a615f08a8ae02
+    cinderbank.io/schema-hash: 558991e8569947ea
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -37,7 +37,7 @@ spec:
       jsonPath: .status.phase
     - name: Reason
       type: string
-      description: Why the object is ready or not, in a word
+      description: Reason of the Ready condition
       jsonPath: .status.conditions[?(@.type=="Ready")].reason
     - name: Progress
       type: string
@@ -66,7 +66,7 @@ spec:
       priority: 1
     - name: Message
       type: string
-      description: Why the object is ready or not
+      description: Message of the Ready condition
       jsonPath: .status.conditions[?(@.type=="Ready")].message
       priority: 1
     schema:
@@ -81,7 +81,7 @@ spec:
             description: 'cinderbank.io/v1alpha1: group and version of this object.'
             type: string
           kind:
-            description: 'BankCheck: what this object is.'
+            description: 'BankCheck: the kind of this object.'
             type: string
           metadata:
             type: object
@@ -106,17 +106,17 @@ spec:
                     - message: must be the name of a Kubernetes object in this namespace, such as openstack
                       rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?([.][a-z0-9]([a-z0-9-]*[a-z0-9])?)*$')
               backupID:
-                description: 'Id of a single backup to check. Unset: all backups in the bank, of all sites.'
+                description: ID of a single backup to check. If unset, all backups of all sites are checked.
                 type: string
                 maxLength: 26
                 x-kubernetes-validations:
-                - message: 'must be a backup id: 26 upper-case letters and digits, as in status.backupID
+                - message: 'must be a backup ID: 26 upper-case letters and digits, as in status.backupID
                     of a VolumeBackup'
                   rule: self.matches(r'^[0-9A-HJKMNP-TV-Z]{26}$')
               level:
-                description: Manifest checks seal, manifest and index. Existence also checks that every
-                  chunk exists. Sample also reads and verifies samplePercent of the chunks. Full also
-                  reads and verifies all chunks, each once.
+                description: Depth of the check. Manifest checks the commit record, manifest and index
+                  of each backup. Existence also checks that every chunk exists. Sample also reads and
+                  verifies samplePercent of the chunks. Full reads and verifies every chunk once.
                 type: string
                 default: Existence
                 enum:
@@ -125,14 +125,14 @@ spec:
                 - Sample
                 - Full
               samplePercent:
-                description: 'For level Sample: the share of chunks to read, in percent.'
+                description: Percentage of chunks to read at level Sample.
                 type: integer
                 format: int64
                 maximum: 100
                 minimum: 1
               seed:
-                description: 'For level Sample: selects the chunks to read. Consecutive seeds read consecutive
-                  parts, so 100/samplePercent of them read everything. Unset: a random part.'
+                description: Selects the chunks to read at level Sample. Consecutive seeds select consecutive
+                  parts, so 100/samplePercent seeds cover all data. If unset, a random part is read.
                 type: integer
                 format: int64
                 maximum: 4294967295
@@ -155,12 +155,12 @@ spec:
             - fieldPath: .seed
               message: 'seed cannot be changed; create a new BankCheck instead: each runs once'
               rule: has(self.seed) == has(oldSelf.seed) && (!has(self.seed) || self.seed == oldSelf.seed)
-            - message: seed goes with samplePercent
+            - message: seed requires samplePercent
               rule: '!has(self.seed) || has(self.samplePercent)'
-            - message: samplePercent goes with level Sample, and only with it
+            - message: samplePercent is required with level Sample, and not allowed otherwise
               rule: has(self.samplePercent) == (has(self.level) && self.level == 'Sample')
           status:
-            description: What the operator found; written by the operator only.
+            description: The state and results of the check. Only the operator writes it.
             type: object
             properties:
               observedGeneration:
@@ -169,8 +169,8 @@ spec:
                 format: int64
                 minimum: 0
               phase:
-                description: Pending, Running, then Completed (the check ran, whatever it found) or Failed
-                  (the check could not run).
+                description: The phase is Pending, Running, and then Completed or Failed. Completed means
+                  that the check ran, even if it found damage. Failed means that it could not run.
                 type: string
                 enum:
                 - Pending
@@ -178,12 +178,13 @@ spec:
                 - Completed
                 - Failed
               conditions:
-                description: Ready is True once the phase is Completed; Intact then says whether all backups
-                  are intact. Reconciling is True while the check runs or is retried, Stalled if a human
-                  is needed.
+                description: Ready is True once the phase is Completed, and Intact then says whether all
+                  backups are intact. Reconciling is True while the check is running or being retried.
+                  Stalled is True if manual action is needed.
                 type: array
                 items:
-                  description: One statement about the object. `kubectl wait` and GitOps tools read it.
+                  description: A standard Kubernetes condition, which `kubectl wait` and GitOps tools
+                    can read.
                   type: object
                   required:
                   - type
@@ -193,23 +194,24 @@ spec:
                   - lastTransitionTime
                   properties:
                     type:
-                      description: 'What the condition is about: Ready, Reconciling, Stalled and others.'
+                      description: Type of the condition, such as Ready, Reconciling or Stalled.
                       type: string
                       maxLength: 316
                     status:
-                      description: True, False or Unknown.
+                      description: 'Status of the condition: True, False or Unknown.'
                       type: string
                       enum:
                       - 'True'
                       - 'False'
                       - Unknown
                     reason:
-                      description: One stable CamelCase word that says why. A script may compare it.
+                      description: Machine-readable reason in CamelCase. It is stable, so scripts can
+                        rely on it.
                       type: string
                       maxLength: 1024
                       minLength: 1
                     message:
-                      description: An explanation for people, with what to do. The wording may change
+                      description: Human-readable explanation, including what to do. The wording may change
                         in any release.
                       type: string
                       maxLength: 32768
@@ -241,7 +243,7 @@ spec:
                 - bytesRead
                 properties:
                   summary:
-                    description: Progress and results in a readable form.
+                    description: Progress and results in human-readable form.
                     type: string
                     maxLength: 128
                   percent:
@@ -267,7 +269,7 @@ spec:
                     minimum: 0
                   unchecked:
                     description: Number of backups that could not be checked, because a key is missing,
-                      the store has archived them, or a newer version of cinderbank wrote them.
+                      the object store has archived them, or a newer version of cinderbank wrote them.
                     type: integer
                     format: int64
                     minimum: 0
@@ -301,11 +303,11 @@ spec:
                   - problem
                   properties:
                     backupID:
-                      description: Id of the backup.
+                      description: ID of the backup.
                       type: string
                       maxLength: 26
                       x-kubernetes-validations:
-                      - message: 'must be a backup id: 26 upper-case letters and digits, as in status.backupID
+                      - message: 'must be a backup ID: 26 upper-case letters and digits, as in status.backupID
                           of a VolumeBackup'
                         rule: self.matches(r'^[0-9A-HJKMNP-TV-Z]{26}$')
                     site:
@@ -313,11 +315,11 @@ spec:
                       type: string
                       maxLength: 63
                     volumeID:
-                      description: Id of the volume in Cinder.
+                      description: ID of the volume in Cinder.
                       type: string
                       maxLength: 36
                     outcome:
-                      description: damaged, or unchecked if the backup could not be checked.
+                      description: The value is damaged, or unchecked if the backup could not be checked.
                       type: string
                       enum:
                       - damaged
@@ -332,7 +334,8 @@ spec:
                       format: int64
                       minimum: 0
                     lost:
-                      description: Some of the lost ranges, each as first-last byte of the volume.
+                      description: A partial list of the lost ranges of the volume, as byte offsets in
+                        the form FIRST-LAST.
                       type: array
                       items:
                         type: string
@@ -340,14 +343,14 @@ spec:
                       maxItems: 10
                 maxItems: 20
               seed:
-                description: 'For level Sample: the seed that was used. The same seed reads the same chunks
-                  again.'
+                description: The seed that was used at level Sample. The same seed selects the same chunks
+                  again.
                 type: integer
                 format: int64
                 minimum: 0
               attempts:
-                description: Number of started attempts. After an outage or a restart of the operator
-                  there is a new one.
+                description: Number of attempts. A new attempt starts after an outage or a restart of
+                  the operator.
                 type: integer
                 format: int64
                 minimum: 0
@@ -373,7 +376,7 @@ spec:
                 - retryable
                 properties:
                   reason:
-                    description: One stable CamelCase word, for example QuotaExceeded.
+                    description: Stable, machine-readable reason, for example QuotaExceeded.
                     type: string
                     maxLength: 1024
                   message:
@@ -381,7 +384,8 @@ spec:
                     type: string
                     maxLength: 32768
                   requestID:
-                    description: OpenStack's request id (req-...), which the logs of the cloud contain.
+                    description: OpenStack request ID (req-...), for finding the request in the logs of
+                      the cloud.
                     type: string
                     maxLength: 1024
                   time:
@@ -389,7 +393,7 @@ spec:
                     type: string
                     format: date-time
                   retryable:
-                    description: True if the operator retries by itself.
+                    description: True if the operator retries automatically.
                     type: boolean
             x-kubernetes-validations:
             - message: a phase of Completed or Failed never changes

@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: d02f180e8a02ca7a
+    cinderbank.io/schema-hash: 5f6b6857a0e75746
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -63,12 +63,12 @@ spec:
       jsonPath: .status.claim
     - name: Volume-ID
       type: string
-      description: Id of the volume in Cinder
+      description: ID of the volume in Cinder
       jsonPath: .spec.volumeID
       priority: 1
     - name: Backup-ID
       type: string
-      description: Id of the backup, valid at any site
+      description: ID of the backup, valid at any site
       jsonPath: .spec.backupID
       priority: 1
     - name: Name
@@ -88,19 +88,19 @@ spec:
       priority: 1
     - name: Locked-Until
       type: string
-      description: When the object lock of the backup ends
+      description: When the Object Lock of the backup expires
       jsonPath: .status.lockedUntil
       priority: 1
     - name: Message
       type: string
-      description: Why the object is ready or not
+      description: Message of the Ready condition
       jsonPath: .status.conditions[?(@.type=="Ready")].message
       priority: 1
     schema:
       openAPIV3Schema:
-        description: RecoveryPoint mirrors one backup in a BackupBank, whichever site wrote it. The operator
-          creates and deletes it as spec.catalog of the BackupBank says. Deleting it deletes nothing in
-          the bank.
+        description: RecoveryPoint represents one backup in a BackupBank, from any site. The operator
+          creates and deletes RecoveryPoints according to spec.catalog of the BackupBank. Deleting a RecoveryPoint
+          does not delete the backup.
         type: object
         required:
         - spec
@@ -109,7 +109,7 @@ spec:
             description: 'cinderbank.io/v1alpha1: group and version of this object.'
             type: string
           kind:
-            description: 'RecoveryPoint: what this object is.'
+            description: 'RecoveryPoint: the kind of this object.'
             type: string
           metadata:
             type: object
@@ -136,11 +136,11 @@ spec:
                     - message: must be the name of a Kubernetes object in this namespace, such as openstack
                       rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?([.][a-z0-9]([a-z0-9-]*[a-z0-9])?)*$')
               backupID:
-                description: Id of the backup. It can be restored at any site with this id.
+                description: ID of the backup. It can be restored at any site with this ID.
                 type: string
                 maxLength: 26
                 x-kubernetes-validations:
-                - message: 'must be a backup id: 26 upper-case letters and digits, as in status.backupID
+                - message: 'must be a backup ID: 26 upper-case letters and digits, as in status.backupID
                     of a VolumeBackup'
                   rule: self.matches(r'^[0-9A-HJKMNP-TV-Z]{26}$')
               site:
@@ -151,7 +151,7 @@ spec:
                 - message: must be a short name of lower-case letters, digits and -, such as paris-1
                   rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?$')
               volumeID:
-                description: Id of the volume in Cinder at that site.
+                description: ID of the volume in Cinder at that site.
                 type: string
                 maxLength: 36
                 x-kubernetes-validations:
@@ -185,7 +185,8 @@ spec:
                   has found damage.
                 type: array
                 items:
-                  description: One statement about the object. `kubectl wait` and GitOps tools read it.
+                  description: A standard Kubernetes condition, which `kubectl wait` and GitOps tools
+                    can read.
                   type: object
                   required:
                   - type
@@ -195,23 +196,24 @@ spec:
                   - lastTransitionTime
                   properties:
                     type:
-                      description: 'What the condition is about: Ready, Reconciling, Stalled and others.'
+                      description: Type of the condition, such as Ready, Reconciling or Stalled.
                       type: string
                       maxLength: 316
                     status:
-                      description: True, False or Unknown.
+                      description: 'Status of the condition: True, False or Unknown.'
                       type: string
                       enum:
                       - 'True'
                       - 'False'
                       - Unknown
                     reason:
-                      description: One stable CamelCase word that says why. A script may compare it.
+                      description: Machine-readable reason in CamelCase. It is stable, so scripts can
+                        rely on it.
                       type: string
                       maxLength: 1024
                       minLength: 1
                     message:
-                      description: An explanation for people, with what to do. The wording may change
+                      description: Human-readable explanation, including what to do. The wording may change
                         in any release.
                       type: string
                       maxLength: 32768
@@ -245,13 +247,13 @@ spec:
                 type: string
                 maxLength: 255
               claim:
-                description: NAMESPACE/NAME of the PersistentVolumeClaim that had the volume, if any.
+                description: NAMESPACE/NAME of the PVC that was bound to the volume, if any.
                 type: string
                 maxLength: 317
               lineage:
-                description: 'The metadata of the volume that tells where it comes from: the restore that
-                  made it, the first volume of its line (cinderbank.io/origin), and the claim that it
-                  was created for.'
+                description: 'Volume metadata that records the origin of the volume: the restore that
+                  created it, the original volume that it descends from (cinderbank.io/origin), and the
+                  PVC that it was created for.'
                 type: object
                 additionalProperties:
                   type: string
@@ -272,7 +274,8 @@ spec:
                   maxLength: 255
                 maxProperties: 32
               server:
-                description: The server that had the volume, if the backup was made as a part of it.
+                description: The Nova server that the volume was attached to, if the backup is part of
+                  a server backup.
                 type: object
                 required:
                 - id
@@ -281,7 +284,7 @@ spec:
                 - volumes
                 properties:
                   id:
-                    description: Id of the server in Nova.
+                    description: ID of the server in Nova.
                     type: string
                     maxLength: 64
                     pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
@@ -305,7 +308,7 @@ spec:
                       - volumeID
                       properties:
                         volumeID:
-                          description: Id of the volume in Cinder.
+                          description: ID of the volume in Cinder.
                           type: string
                           maxLength: 64
                           pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
@@ -373,7 +376,7 @@ spec:
                       - network
                       properties:
                         id:
-                          description: Id of the port in Neutron.
+                          description: ID of the port in Neutron.
                           type: string
                           maxLength: 64
                           pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
@@ -425,22 +428,24 @@ spec:
                 type: string
                 maxLength: 16
               fingerprint:
-                description: METHOD:HASH of the content. Two backups with the same METHOD have the same
-                  data if their HASH is equal.
+                description: Fingerprint of the content, in the form METHOD:HASH. Two backups with the
+                  same METHOD and HASH contain the same data.
                 type: string
                 maxLength: 64
               baseBackupID:
-                description: Id of the earlier backup whose unchanged chunks this one shares. A restore
+                description: ID of the earlier backup whose unchanged chunks this one shares. A restore
                   does not need that backup.
                 type: string
                 maxLength: 26
               lockedUntil:
-                description: Until when object lock keeps all that the backup needs in this bank, as its
-                  seal claims. It stays when that time has passed. Unset if the backup has no lock.
+                description: When the S3 Object Lock of the backup in this bank expires, according to
+                  its commit record. The field remains set after that time. Unset if the backup has no
+                  lock.
                 type: string
                 format: date-time
               revision:
-                description: Which fields the operator knew when it read the backup. For its own use.
+                description: For internal use. Records which fields the operator supported when it read
+                  the backup.
                 type: integer
                 format: int64
                 minimum: 0

@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 4f68828a4001eda8
+    cinderbank.io/schema-hash: ea9b09dae7e8a131
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -37,7 +37,7 @@ spec:
       jsonPath: .status.conditions[?(@.type=="Ready")].status
     - name: Reason
       type: string
-      description: Why the object is ready or not, in a word
+      description: Reason of the Ready condition
       jsonPath: .status.conditions[?(@.type=="Ready")].reason
     - name: RPO-Met
       type: string
@@ -69,7 +69,7 @@ spec:
       jsonPath: .metadata.creationTimestamp
     - name: Drilled
       type: string
-      description: True if the last drills got every byte back
+      description: True if the last drills restored identical data
       jsonPath: .status.conditions[?(@.type=="Drilled")].status
       priority: 1
     - name: Next-Run
@@ -84,13 +84,13 @@ spec:
       priority: 1
     - name: Message
       type: string
-      description: Why the object is ready or not
+      description: Message of the Ready condition
       jsonPath: .status.conditions[?(@.type=="Ready")].message
       priority: 1
     schema:
       openAPIV3Schema:
         description: VolumeBackupPolicy creates VolumeBackups of the selected volumes on a schedule, and
-          deletes old ones. Deleting it deletes no backup.
+          deletes old ones. Deleting the policy does not delete its backups.
         type: object
         required:
         - spec
@@ -99,22 +99,22 @@ spec:
             description: 'cinderbank.io/v1alpha1: group and version of this object.'
             type: string
           kind:
-            description: 'VolumeBackupPolicy: what this object is.'
+            description: 'VolumeBackupPolicy: the kind of this object.'
             type: string
           metadata:
             type: object
           spec:
-            description: When to back up which volumes, how, and which backups to keep. Every field can
-              be changed at any time.
+            description: The schedule, volumes, backup settings and retention rules. Every field can be
+              changed at any time.
             type: object
             required:
             - schedule
             - template
             properties:
               schedule:
-                description: 'Schedule in the five fields of cron: minute, hour, day of month, month,
-                  day of week; or @hourly, @daily, @weekly, @monthly, @yearly. docs/policies.md explains
-                  daylight saving time. A run skips a volume whose earlier backup is still running.'
+                description: Cron schedule with five fields (minute, hour, day of month, month, day of
+                  week), or one of @hourly, @daily, @weekly, @monthly and @yearly. A run skips a volume
+                  whose previous backup is still running. For daylight saving time, see docs/reference/policies.md.
                 type: string
                 maxLength: 128
                 minLength: 1
@@ -138,8 +138,8 @@ spec:
                     self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
                     ''))].all(s, s >= 1 && s <= 2592000)
               startingDeadline:
-                description: 'How late a run may start, for example after an outage of the operator or
-                  the cloud. A later run is skipped and counts as missed. Unset: there is no limit.'
+                description: How late a run may start, for example after an outage of the operator or
+                  the cloud. A later run is skipped and counts as missed. If unset, there is no deadline.
                 type: string
                 maxLength: 24
                 x-kubernetes-validations:
@@ -150,8 +150,8 @@ spec:
                     self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
                     ''))].all(s, s >= 1 && s <= 2592000)
               suspend:
-                description: Stops scheduled runs; they are not made up for later. A trigger still starts
-                  a run.
+                description: Suspends scheduled runs. Skipped runs are not started later. A trigger still
+                  starts a run.
                 type: boolean
               trigger:
                 description: Change it to any new text to start a run now. Once the VolumeBackups of that
@@ -160,12 +160,14 @@ spec:
                 type: string
                 maxLength: 256
               selector:
-                description: Selects volumes of the project. A run takes their snapshots close together,
-                  before any data moves. It is required, unless the deprecated group is set.
+                description: Selects the volumes to back up. A volume is selected if it matches any of
+                  the fields and does not match exclude. A run takes the snapshots close together, before
+                  it transfers any data. This field is required, unless the deprecated field group is
+                  set.
                 type: object
                 properties:
                   volumeIDs:
-                    description: Ids (UUIDs) of volumes in Cinder.
+                    description: IDs (UUIDs) of volumes in Cinder.
                     type: array
                     items:
                       type: string
@@ -185,7 +187,7 @@ spec:
                       minLength: 1
                     maxItems: 64
                   metadata:
-                    description: Metadata that a volume must have in Cinder, all entries.
+                    description: A volume must have all of these metadata entries in Cinder.
                     type: object
                     additionalProperties:
                       type: string
@@ -193,20 +195,20 @@ spec:
                     maxProperties: 32
                   persistentVolumeClaims:
                     description: Volumes of bound PersistentVolumeClaims in this namespace (driver cinder.csi.openstack.org).
-                      Only the first 5000 matching claims, by name, are used.
+                      Only the first 5000 matching PVCs, by name, are used.
                     type: object
                     required:
                     - matchLabels
                     properties:
                       matchLabels:
-                        description: Labels that a claim must have, all of them.
+                        description: A PVC must have all of these labels.
                         type: object
                         additionalProperties:
                           type: string
                           maxLength: 63
                         maxProperties: 32
                         x-kubernetes-validations:
-                        - message: set at least one label; an empty map would match no or all claims by
+                        - message: set at least one label; an empty map would match no or all PVCs by
                             mistake
                           rule: self.size() > 0
                   servers:
@@ -214,7 +216,7 @@ spec:
                     type: object
                     properties:
                       ids:
-                        description: Ids (UUIDs) of servers in Nova.
+                        description: IDs (UUIDs) of servers in Nova.
                         type: array
                         items:
                           type: string
@@ -233,7 +235,7 @@ spec:
                           minLength: 1
                         maxItems: 64
                       metadata:
-                        description: Metadata that a server must have in Nova, all entries.
+                        description: A server must have all of these metadata entries in Nova.
                         type: object
                         additionalProperties:
                           type: string
@@ -247,7 +249,7 @@ spec:
                     type: object
                     properties:
                       volumeIDs:
-                        description: Ids (UUIDs) of volumes in Cinder.
+                        description: IDs (UUIDs) of volumes in Cinder.
                         type: array
                         items:
                           type: string
@@ -267,7 +269,7 @@ spec:
                           minLength: 1
                         maxItems: 64
                       metadata:
-                        description: Metadata that a volume must have in Cinder, all entries.
+                        description: A volume must have all of these metadata entries in Cinder.
                         type: object
                         additionalProperties:
                           type: string
@@ -275,21 +277,20 @@ spec:
                         maxProperties: 32
                       persistentVolumeClaims:
                         description: Volumes of bound PersistentVolumeClaims in this namespace (driver
-                          cinder.csi.openstack.org). Only the first 5000 matching claims, by name, are
-                          used.
+                          cinder.csi.openstack.org). Only the first 5000 matching PVCs, by name, are used.
                         type: object
                         required:
                         - matchLabels
                         properties:
                           matchLabels:
-                            description: Labels that a claim must have, all of them.
+                            description: A PVC must have all of these labels.
                             type: object
                             additionalProperties:
                               type: string
                               maxLength: 63
                             maxProperties: 32
                             x-kubernetes-validations:
-                            - message: set at least one label; an empty map would match no or all claims
+                            - message: set at least one label; an empty map would match no or all PVCs
                                 by mistake
                               rule: self.size() > 0
                       servers:
@@ -297,7 +298,7 @@ spec:
                         type: object
                         properties:
                           ids:
-                            description: Ids (UUIDs) of servers in Nova.
+                            description: IDs (UUIDs) of servers in Nova.
                             type: array
                             items:
                               type: string
@@ -316,7 +317,7 @@ spec:
                               minLength: 1
                             maxItems: 64
                           metadata:
-                            description: Metadata that a server must have in Nova, all entries.
+                            description: A server must have all of these metadata entries in Nova.
                             type: object
                             additionalProperties:
                               type: string
@@ -338,7 +339,7 @@ spec:
               maxVolumes:
                 description: Maximum number of volumes to back up, as a protection against a selector
                   that matches far too many. Volumes that already have backups of this policy come first,
-                  then the others by id. Condition Ready says how many are left out.
+                  then the others by ID. Condition Ready says how many are left out.
                 type: integer
                 format: int64
                 default: 1000
@@ -385,9 +386,9 @@ spec:
                         - cloudName
                         properties:
                           secretName:
-                            description: Name of a Secret in this namespace. Its key clouds.yaml has the
-                              credentials, in the format of all OpenStack clients. For a private certificate
-                              authority it also has the key cacert (PEM).
+                            description: Name of a Secret in this namespace that has the OpenStack credentials
+                              under the key clouds.yaml, in the standard format. For a private certificate
+                              authority, add its certificate (PEM) under the key cacert.
                             type: string
                             maxLength: 253
                             x-kubernetes-validations:
@@ -404,9 +405,9 @@ spec:
                               rule: self.matches(r'^[^ ]+$')
                           nodesCloudName:
                             description: Name of a second entry in the same clouds.yaml, for the project
-                              of the cluster's nodes. Set it if the volumes are in another project and
-                              should be used as devices. The temporary or new volume is then moved there
-                              while it is attached.
+                              of the cluster's nodes. Set it to use the Device transport for volumes in
+                              another project. The temporary or new volume is then transferred to the
+                              nodes' project while it is attached.
                             type: string
                             maxLength: 253
                             x-kubernetes-validations:
@@ -446,7 +447,7 @@ spec:
                         - Retain
                         - Delete
                       timeouts:
-                        description: Time limits of the steps.
+                        description: Timeouts of the individual steps, for example 90s, 15m or 1h30m.
                         type: object
                         default:
                           snapshot: 10m
@@ -456,7 +457,7 @@ spec:
                           attach: 5m
                         properties:
                           snapshot:
-                            description: For Cinder to take the snapshot.
+                            description: Timeout for Cinder to take the snapshot.
                             type: string
                             default: 10m
                             maxLength: 24
@@ -468,7 +469,7 @@ spec:
                                 * int('0' + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0'
                                 + self.find('[0-9]+w').replace('w', ''))].all(s, s >= 1 && s <= 2592000)
                           clone:
-                            description: For Cinder to create the temporary volume of a backup.
+                            description: Timeout for Cinder to create the temporary volume of a backup.
                             type: string
                             default: 1h
                             maxLength: 24
@@ -480,8 +481,8 @@ spec:
                                 * int('0' + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0'
                                 + self.find('[0-9]+w').replace('w', ''))].all(s, s >= 1 && s <= 2592000)
                           image:
-                            description: For Cinder to copy the volume into the temporary image, or for
-                              a restore out of it.
+                            description: Timeout for Cinder to copy the volume into the temporary Glance
+                              image or, in a restore, out of it.
                             type: string
                             default: 6h
                             maxLength: 24
@@ -505,8 +506,8 @@ spec:
                                 * int('0' + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0'
                                 + self.find('[0-9]+w').replace('w', ''))].all(s, s >= 1 && s <= 2592000)
                           attach:
-                            description: For a Job with a device to start. After that, transport Auto
-                              continues through Glance.
+                            description: Timeout for a Job with an attached device to start. After it,
+                              the transport Auto falls back to Glance.
                             type: string
                             default: 5m
                             maxLength: 24
@@ -518,7 +519,7 @@ spec:
                                 * int('0' + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0'
                                 + self.find('[0-9]+w').replace('w', ''))].all(s, s >= 1 && s <= 2592000)
                       retryLimit:
-                        description: How often a failed step is repeated before the phase becomes Failed.
+                        description: Number of retries of a failed step before the phase becomes Failed.
                           Outages do not count.
                         type: integer
                         format: int64
@@ -526,9 +527,9 @@ spec:
                         maximum: 100
                         minimum: 0
                       incremental:
-                        description: Auto stores only what has changed since the newest usable backup
-                          of the same volume that this site has in the bank, if there is one. Each backup
-                          can still be restored by itself, and any can be deleted. Full stores everything
+                        description: Auto creates an incremental backup, which stores only the changes
+                          since this site's newest usable backup of the volume, if there is one. Every
+                          backup can still be restored or deleted independently. Full stores all data
                           again.
                         type: string
                         default: Auto
@@ -536,10 +537,11 @@ spec:
                         - Auto
                         - Full
                       transport:
-                        description: How the volume is read. Device attaches a copy of it to a Job. Raw
-                          and Vdi copy it into a Glance image of that format; Vdi has only used data.
-                          Glance chooses between these two. Auto uses Device, unless that is impossible;
-                          status.noDevice then says why. Qcow2 is deprecated and means Glance.
+                        description: How the volume is read. Device attaches a copy of the volume to a
+                          Job. Raw and Vdi copy it into a Glance image of that format, and a Vdi image
+                          contains only used data. Glance chooses between Raw and Vdi. Auto uses Device
+                          if possible and otherwise Glance, with the reason in status.noDevice. Qcow2
+                          is deprecated and means Glance.
                         type: string
                         default: Auto
                         enum:
@@ -550,12 +552,12 @@ spec:
                         - Vdi
                         - Qcow2
                       encryptedVolumes:
-                        description: What to do with a volume that Cinder encrypts. Reencrypt reads its
-                          plain text from a device, and encrypts it with the bank's key. EscrowKey copies
-                          the ciphertext through Glance, and stores the volume's key from the key manager
-                          (Barbican) with it, encrypted with the bank's key. Both need a bank with encryption,
-                          and anyone who has the bank's key can restore the volume at any site. Refuse
-                          fails before anything is created.
+                        description: How to back up a volume that Cinder encrypts. Reencrypt reads the
+                          plaintext from a device and encrypts it with the bank's encryption key. EscrowKey
+                          copies the ciphertext through Glance, and stores the volume's key from the key
+                          manager (Barbican) with it, encrypted with the bank's key. Both require an encrypted
+                          bank, and anyone who has the bank's key can restore the volume at any site.
+                          With Refuse, the backup fails before anything is created.
                         type: string
                         default: Reencrypt
                         enum:
@@ -574,9 +576,9 @@ spec:
                         - message: a tag's name must have 1 to 63 characters
                           rule: self.all(key, key.size() >= 1 && key.size() <= 63)
                       hooks:
-                        description: 'Commands that run in Pods of this namespace: in this order before
-                          the snapshots, and in reverse order after them. They run once for a set. The
-                          namespace and the Pods must allow it; see docs/servers.md.'
+                        description: Commands that run in Pods of this namespace, in the listed order
+                          before the snapshots and in reverse order after them. They run once per set.
+                          The namespace and the Pods must allow hooks; see docs/hooks.md.
                         type: array
                         items:
                           description: Commands that run in Pods before and after the snapshots.
@@ -586,21 +588,22 @@ spec:
                           - podSelector
                           properties:
                             name:
-                              description: Name of the hook, for messages.
+                              description: Name of the hook, which is shown in messages.
                               type: string
                               maxLength: 63
                               x-kubernetes-validations:
                               - message: must be a name of lower-case letters, digits and -, such as shop-1
                                 rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?$')
                             podSelector:
-                              description: The hook runs in all running Pods with these labels at once,
-                                when all can take part. There must be 1 to 16.
+                              description: Selects the Pods in which the hook runs. It must match 1 to
+                                16 running Pods. The hook starts in all of them in parallel, once all
+                                of them are able to run it.
                               type: object
                               required:
                               - matchLabels
                               properties:
                                 matchLabels:
-                                  description: Labels that a Pod must have, all of them.
+                                  description: A Pod must have all of these labels.
                                   type: object
                                   additionalProperties:
                                     type: string
@@ -610,36 +613,38 @@ spec:
                                   - message: set at least one label; an empty map would match all Pods
                                     rule: self.size() > 0
                             container:
-                              description: The container. The Pod's annotation cinderbank.io/hook-containers
-                                must list it. Defaults to the first one there.
+                              description: Container in which the hook runs. It must be listed in the
+                                Pod's annotation cinderbank.io/hook-containers, and defaults to the first
+                                container listed there.
                               type: string
                               maxLength: 63
                               x-kubernetes-validations:
                               - message: must be a name of lower-case letters, digits and -, such as shop-1
                                 rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?$')
                             before:
-                              description: Runs with `sh -ec` before the snapshots. Take passwords from
-                                the container's environment or files.
+                              description: Command that runs with `sh -ec` before the snapshots. Read
+                                passwords from the container's environment or files.
                               type: string
                               maxLength: 2048
                               minLength: 1
                             readyLine:
-                              description: For a lock that ends with its session. The snapshots begin
-                                when `before` prints this line. It must keep running until its standard
-                                input is closed after the snapshots, and then exit with 0.
+                              description: If set, the snapshots begin when `before` prints this line.
+                                Use it for a database lock that is released when its session ends. The
+                                command must keep running until its standard input is closed after the
+                                snapshots, and then exit with code 0.
                               type: string
                               maxLength: 255
                               x-kubernetes-validations:
                               - message: must be one line of ASCII
                                 rule: self.matches(r'^[ -~]+$')
                             after:
-                              description: Runs with `sh -ec` after the snapshots, also if `before` failed.
-                                It is tried three times.
+                              description: Command that runs with `sh -ec` after the snapshots, even if
+                                `before` failed. It is tried up to three times.
                               type: string
                               maxLength: 2048
                               minLength: 1
                             timeout:
-                              description: Time limit for each command.
+                              description: Timeout for each command.
                               type: string
                               default: 30s
                               maxLength: 24
@@ -651,8 +656,9 @@ spec:
                                   * int('0' + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0'
                                   + self.find('[0-9]+w').replace('w', ''))].all(s, s >= 1 && s <= 2592000)
                             maxFreeze:
-                              description: This long after `before` the container thaws by itself, also
-                                without the operator. That counts as an error.
+                              description: Maximum time that the application stays frozen after `before`.
+                                The container then thaws it automatically, even if the operator is down.
+                                This counts as a hook error.
                               type: string
                               default: 2m
                               maxLength: 24
@@ -664,8 +670,9 @@ spec:
                                   * int('0' + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0'
                                   + self.find('[0-9]+w').replace('w', ''))].all(s, s >= 1 && s <= 2592000)
                             onError:
-                              description: 'Fail: the backups of the set fail. Continue: they are made,
-                                and their condition Consistent is False.'
+                              description: What happens if the hook fails. With Fail, the backups of the
+                                set fail. With Continue, they are created, and their condition Consistent
+                                is False.
                               type: string
                               default: Fail
                               enum:
@@ -678,7 +685,7 @@ spec:
                             rule: has(self.before) || !has(self.readyLine)
                         maxItems: 8
                         x-kubernetes-validations:
-                        - message: each hook needs a name of its own
+                        - message: each hook needs a unique name
                           rule: self.all(a, self.exists_one(b, a.name == b.name))
                       copies:
                         description: 'Deprecated: use spec.copyTo of the BackupBank. Other banks that
@@ -716,8 +723,9 @@ spec:
                               - Allowed
                         maxItems: 8
               retention:
-                description: 'Which backups are kept. Unset: all good ones, and the newest 3 failed ones
-                  of each volume.'
+                description: Retention rules, which apply to each volume separately. A good backup is
+                  kept if any keep rule matches it, or if there are no keep rules. If unset, all good
+                  backups and the newest 3 failed backups of each volume are kept.
                 type: object
                 default:
                   minGood: 1
@@ -731,34 +739,33 @@ spec:
                     maximum: 10000
                     minimum: 0
                   keepHourly:
-                    description: Keeps the newest backup of each hour, for this many hours that have one.
+                    description: Keeps the newest backup of each of the last N hours that have a backup.
                       Hours, days, weeks, months and years follow spec.timeZone.
                     type: integer
                     format: int64
                     maximum: 10000
                     minimum: 0
                   keepDaily:
-                    description: Keeps the newest backup of each day, for this many days that have one.
+                    description: Keeps the newest backup of each of the last N days that have a backup.
                     type: integer
                     format: int64
                     maximum: 10000
                     minimum: 0
                   keepWeekly:
-                    description: Keeps the newest backup of each week, for this many weeks that have one.
+                    description: Keeps the newest backup of each of the last N weeks that have a backup.
                       Weeks begin on Monday.
                     type: integer
                     format: int64
                     maximum: 10000
                     minimum: 0
                   keepMonthly:
-                    description: Keeps the newest backup of each month, for this many months that have
-                      one.
+                    description: Keeps the newest backup of each of the last N months that have a backup.
                     type: integer
                     format: int64
                     maximum: 10000
                     minimum: 0
                   keepYearly:
-                    description: Keeps the newest backup of each year, for this many years that have one.
+                    description: Keeps the newest backup of each of the last N years that have a backup.
                     type: integer
                     format: int64
                     maximum: 10000
@@ -773,9 +780,9 @@ spec:
                     - message: must be an age in h, d, w, mo (months) and y, such as 36h, 90d or 1y6mo
                       rule: self.matches(r'^([1-9][0-9]{0,3}(h|d|w|mo|y)){1,5}$')
                   minGood:
-                    description: Always keeps this many of the newest good backups, whatever the keep
-                      rules say. A backup is good if it is Completed, is present in the bank, and no check
-                      has found damage.
+                    description: Always keeps this many of the newest good backups, regardless of the
+                      keep rules. A backup is good if it is Completed, is present in the bank, and no
+                      check has found damage.
                     type: integer
                     format: int64
                     default: 1
@@ -791,57 +798,62 @@ spec:
                     maximum: 1000
                     minimum: 0
                   maxDeletesPerRun:
-                    description: 'Maximum number of VolumeBackups to delete between two runs. Failed ones
-                      are deleted first, then the oldest. Unset: twice the number of volumes with backups,
-                      at least 10.'
+                    description: Maximum number of VolumeBackups to delete between two runs. Failed ones
+                      are deleted first, then the oldest. Defaults to twice the number of volumes with
+                      backups, and at least 10.
                     type: integer
                     format: int64
                     maximum: 10000
                     minimum: 0
                   dryRun:
-                    description: Deletes nothing; status.retention.preview shows what would be deleted.
+                    description: If true, retention deletes nothing, and status.retention.preview shows
+                      what it would delete.
                     type: boolean
                   includeReplaced:
-                    description: 'If true, the backups of a volume and of the restored one that has replaced
-                      it are one history, which the rules thin out. Otherwise all backups of the old volume
-                      stay: after a rollback they are the only copy of its later data.'
+                    description: If true, the retention rules treat the backups of a volume and of the
+                      restored volume that replaced it as one history. Otherwise all backups of the old
+                      volume are kept, because after a rollback they are the only backups of its later
+                      data.
                     type: boolean
                   adopt:
-                    description: 'Makes VolumeBackups of the backups in status.earlierBackups. The bank
-                      does not know which of them had spec.hold. Keep: retention deletes no adopted backup,
-                      so that you can hold them again. Prune: the rules apply to them. Unset: none is
-                      adopted, and those that were are kept. Prune also takes over VolumeBackups that
-                      were restored with their status. Neither has an effect while another cluster is
-                      active under the site''s name.'
+                    description: Creates VolumeBackups for the backups in status.earlierBackups. The bank
+                      does not record which of them had spec.hold. With Keep, retention does not delete
+                      adopted backups, so that you can set spec.hold again. With Prune, the retention
+                      rules apply to them, and the policy also takes over VolumeBackup objects that were
+                      restored with their status. If unset, nothing is adopted, and previously adopted
+                      backups are kept. The field has no effect while another cluster is active under
+                      the same site name.
                     type: string
                     enum:
                     - Keep
                     - Prune
                   expireGoneAfter:
-                    description: 'Deletes all backups of a volume once Cinder has not had it for this
-                      long, for example 90d or 6mo. Held ones stay, and so do all if its claim or name
-                      now has a volume that was not restored from it. Unset: they stay.'
+                    description: Deletes all backups of a volume after it has been missing from Cinder
+                      for this long, for example 90d or 6mo. Backups with spec.hold are kept. All backups
+                      are kept if the volume's PVC or name belongs to a new volume that was not restored
+                      from it. If unset, the last backups of a deleted volume do not expire.
                     type: string
                     maxLength: 30
                     x-kubernetes-validations:
                     - message: must be an age in h, d, w, mo (months) and y, such as 36h, 90d or 1y6mo
                       rule: self.matches(r'^([1-9][0-9]{0,3}(h|d|w|mo|y)){1,5}$')
               repeat:
-                description: 'How failed backups are repeated. Unset: three times, after 10, 40 and 160
-                  minutes. The volumes of a server, or all if there are hooks, are repeated together.'
+                description: How failed backups are retried before the next run. By default they are retried
+                  three times, after 10, 40 and 160 minutes. The volumes of a server are retried together.
+                  If the policy has hooks, all volumes are.
                 type: object
                 properties:
                   limit:
-                    description: Maximum number of repeats after each run; 0 for none. Each runs the hooks
-                      again.
+                    description: Maximum number of retries after each run. The value 0 disables retries.
+                      Each retry runs the hooks again.
                     type: integer
                     format: int64
                     default: 3
                     maximum: 6
                     minimum: 0
                   delay:
-                    description: Wait between a failure and the first repeat. Each further wait is four
-                      times as long.
+                    description: Delay between a failure and the first retry. Each further delay is four
+                      times as long as the previous one.
                     type: string
                     default: 10m
                     maxLength: 24
@@ -853,13 +865,15 @@ spec:
                         + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
                         ''))].all(s, s >= 1 && s <= 2592000)
               drill:
-                description: 'Restore drills: regularly, a backup of each volume is restored into a scratch
-                  volume, compared and deleted there. See docs/verification.md.'
+                description: Schedules drills (restore tests). A drill restores a backup of each volume
+                  into a scratch volume, compares it with the backup, and deletes the scratch volume.
+                  See docs/verification.md.
                 type: object
                 properties:
                   interval:
-                    description: Least time between the backups of a volume that are drilled. The newest
-                      good backup is drilled if the last drilled one is older by this much.
+                    description: Minimum time between two drilled backups of a volume. A drill tests the
+                      newest good backup when it is at least this much newer than the last backup that
+                      was tested.
                     type: string
                     default: 168h
                     maxLength: 24
@@ -871,16 +885,16 @@ spec:
                         + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
                         ''))].all(s, s >= 1 && s <= 2592000)
                   maxConcurrent:
-                    description: Maximum number of drills of this policy that run at once. They use the
-                      same transfer slots of the operator as backups.
+                    description: Maximum number of drills of this policy that run concurrently. They use
+                      the same transfer slots of the operator as backups.
                     type: integer
                     format: int64
                     default: 1
                     maximum: 100
                     minimum: 1
                   volumeType:
-                    description: Volume type of the scratch volumes; an encrypted one needs devices. Defaults
-                      to the type of the volume.
+                    description: Volume type of the scratch volumes. An encrypted type requires the Device
+                      transport. Defaults to the type of the backed-up volume.
                     type: string
                     maxLength: 255
                     minLength: 1
@@ -898,23 +912,23 @@ spec:
                     maximum: 1000000
                     minimum: 1
                   successfulHistoryLimit:
-                    description: 'Deprecated: without it the last drill of each volume is kept. Number
-                      of passed drills to keep of each volume.'
+                    description: 'Deprecated: remove it to keep the last drill of each volume. Number
+                      of passed drills to keep per volume.'
                     type: integer
                     format: int64
                     maximum: 100
                     minimum: 1
                   failedHistoryLimit:
-                    description: 'Deprecated: without it the last drill of each volume is kept. Number
-                      of drills that could not run to keep of each volume; 3 if every is set.'
+                    description: 'Deprecated: remove it to keep the last drill of each volume. Number
+                      of drills that could not run to keep per volume. Defaults to 3 if `every` is set.'
                     type: integer
                     format: int64
                     maximum: 100
                     minimum: 0
               restore:
-                description: 'How a new PersistentVolumeClaim is filled whose dataSourceRef names this
-                  policy. Unset: from the newest backup of a claim with its namespace and name, of any
-                  site. See docs/kubernetes-volumes.md.'
+                description: How to populate a new PVC whose dataSourceRef names this policy. By default
+                  it is populated from the newest backup of a PVC with the same namespace and name, from
+                  any site. See docs/restore-pvc.md.
                 type: object
                 properties:
                   bankRef:
@@ -932,14 +946,15 @@ spec:
                             openstack
                           rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?([.][a-z0-9]([a-z0-9-]*[a-z0-9])?)*$')
                   site:
-                    description: Only backups that this site wrote. Defaults to any site.
+                    description: Selects only backups that this site wrote. Defaults to any site.
                     type: string
                     maxLength: 63
                     x-kubernetes-validations:
                     - message: must be a short name of lower-case letters, digits and -, such as paris-1
                       rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?$')
                   asOf:
-                    description: The snapshot must not be later than this. Defaults to the present time.
+                    description: Selects the newest backup whose snapshot was taken at or before this
+                      time. Defaults to the current time.
                     type: string
                     format: date-time
                   mappings:
@@ -947,7 +962,8 @@ spec:
                     type: object
                     properties:
                       volumeType:
-                        description: 'Old volume type to new one, for example ssd: nvme.'
+                        description: 'Maps original volume types to those of this site, for example ssd:
+                          nvme.'
                         type: object
                         additionalProperties:
                           type: string
@@ -958,7 +974,8 @@ spec:
                         - message: a name must have 1 to 255 characters
                           rule: self.all(key, key.size() >= 1 && key.size() <= 255)
                       availabilityZone:
-                        description: 'Old availability zone to new one, for example az1: nova.'
+                        description: 'Maps original availability zones to those of this site, for example
+                          az1: nova.'
                         type: object
                         additionalProperties:
                           type: string
@@ -969,7 +986,8 @@ spec:
                         - message: a name must have 1 to 255 characters
                           rule: self.all(key, key.size() >= 1 && key.size() <= 255)
                       storageClass:
-                        description: 'Old StorageClass of the claim to new one, for example fast: premium.'
+                        description: 'Maps original StorageClasses to those of this cluster, for example
+                          fast: premium.'
                         type: object
                         additionalProperties:
                           type: string
@@ -980,15 +998,15 @@ spec:
                         - message: a name must have 1 to 255 characters
                           rule: self.all(key, key.size() >= 1 && key.size() <= 255)
                   emptyIfNone:
-                    description: Gives a claim an empty volume if the bank has no backup of it. Without
-                      it such a claim stays Pending.
+                    description: Gives a PVC an empty volume if the bank has no backup of it. If unset,
+                      such a PVC stays Pending.
                     type: object
                     required:
                     - bankID
                     properties:
                       bankID:
-                        description: status.bankID of the BackupBank. A wrong bucket or prefix has no
-                          backups either, so no other bank proves it.
+                        description: The expected status.bankID of the BackupBank. It prevents a wrong
+                          bucket or prefix, which has no backups either, from resulting in an empty volume.
                         type: string
                         maxLength: 64
                         minLength: 1
@@ -1013,7 +1031,7 @@ spec:
                 - groupID
                 properties:
                   groupID:
-                    description: Id (UUID) of the group in Cinder. A run backs up the volumes that the
+                    description: ID (UUID) of the group in Cinder. A run backs up the volumes that the
                       group has at that time.
                     type: string
                     maxLength: 36
@@ -1021,9 +1039,9 @@ spec:
                     - message: must be a group's UUID as shown by `openstack volume group list`
                       rule: self.matches(r'^[0-9a-fA-F]{8}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{12}$')
                   consistency:
-                    description: Whether the backups must be of one moment, which only hooks can achieve.
-                      With Declared or Required and without hooks the backups are made, and the policy
-                      is not Ready. Condition OneMoment has the result.
+                    description: Whether the backups must capture the same point in time, which requires
+                      hooks. If it is Declared or Required and there are no hooks, the backups are still
+                      created, but the policy is not Ready. The condition OneMoment shows the result.
                     type: string
                     default: Preferred
                     enum:
@@ -1038,8 +1056,8 @@ spec:
                 - schedule
                 properties:
                   schedule:
-                    description: Schedule like spec.schedule. spec.timeZone, spec.jitter and spec.suspend
-                      apply to it.
+                    description: Cron schedule in the format of spec.schedule. spec.timeZone, spec.jitter
+                      and spec.suspend apply to it.
                     type: string
                     maxLength: 128
                     minLength: 1
@@ -1053,8 +1071,8 @@ spec:
                     - Sample
                     - Full
                   samplePercent:
-                    description: 'For level Sample: the share of chunks that each BankCheck reads. Each
-                      continues where the last one ended.'
+                    description: Percentage of chunks that each BankCheck reads at level Sample. Each
+                      continues where the previous one ended.
                     type: integer
                     format: int64
                     maximum: 100
@@ -1075,12 +1093,13 @@ spec:
                     maximum: 100
                     minimum: 0
                 x-kubernetes-validations:
-                - message: samplePercent goes with level Sample, and only with it
+                - message: samplePercent is required with level Sample, and not allowed otherwise
                   rule: has(self.samplePercent) == (!has(self.level) || self.level == 'Sample')
               concurrencyPolicy:
-                description: 'Deprecated: without it a run skips a volume whose earlier backup is still
-                  running, as with Forbid. Allow creates another backup, and Replace also cancels the
-                  earlier one; both skip a volume with 10 running backups. It has no effect with group.'
+                description: 'Deprecated: remove it to get the behavior of Forbid, which skips a volume
+                  whose previous backup is still running. Allow creates another backup, and Replace also
+                  cancels the previous one. Both skip a volume with 10 running backups. The field has
+                  no effect with group.'
                 type: string
                 enum:
                 - Allow
@@ -1090,7 +1109,7 @@ spec:
             - message: set exactly one of selector and group
               rule: '[has(self.selector), has(self.group)].filter(one, one).size() == 1'
           status:
-            description: What the operator found and did; written by the operator only.
+            description: The state of the policy. Only the operator writes it.
             type: object
             properties:
               observedGeneration:
@@ -1101,14 +1120,15 @@ spec:
               conditions:
                 description: Ready is True if the policy works as specified. RPOMet is True if the newest
                   good backup of every volume is younger than spec.rpo. RetentionApplied is True if all
-                  backups that should be deleted are deleted. BackupsMade is present, and False, only
-                  if the last run could not create all its backups. Drilled is True if the last drill
-                  of each volume got every byte back. BackupsSucceeded is False if the last backup of
-                  a volume failed, is Stalled or is lost. Consistent, only with hooks, is True if the
-                  newest good backups of all volumes are of one freeze.
+                  expired backups have been deleted. BackupsMade is present, and False, only if the last
+                  run could not create all its backups. Drilled is True if the last drill of each volume
+                  restored identical data. BackupsSucceeded is False if the last backup of a volume failed,
+                  is Stalled or is lost. Consistent is present only with hooks, and is True if the newest
+                  good backups of all volumes were taken during the same freeze.
                 type: array
                 items:
-                  description: One statement about the object. `kubectl wait` and GitOps tools read it.
+                  description: A standard Kubernetes condition, which `kubectl wait` and GitOps tools
+                    can read.
                   type: object
                   required:
                   - type
@@ -1118,23 +1138,24 @@ spec:
                   - lastTransitionTime
                   properties:
                     type:
-                      description: 'What the condition is about: Ready, Reconciling, Stalled and others.'
+                      description: Type of the condition, such as Ready, Reconciling or Stalled.
                       type: string
                       maxLength: 316
                     status:
-                      description: True, False or Unknown.
+                      description: 'Status of the condition: True, False or Unknown.'
                       type: string
                       enum:
                       - 'True'
                       - 'False'
                       - Unknown
                     reason:
-                      description: One stable CamelCase word that says why. A script may compare it.
+                      description: Machine-readable reason in CamelCase. It is stable, so scripts can
+                        rely on it.
                       type: string
                       maxLength: 1024
                       minLength: 1
                     message:
-                      description: An explanation for people, with what to do. The wording may change
+                      description: Human-readable explanation, including what to do. The wording may change
                         in any release.
                       type: string
                       maxLength: 32768
@@ -1183,7 +1204,8 @@ spec:
                 - time
                 properties:
                   time:
-                    description: The scheduled time of the run; for a trigger the time when it was seen.
+                    description: Scheduled time of the run, or the time at which the operator saw the
+                      trigger.
                     type: string
                     format: date-time
                   trigger:
@@ -1191,22 +1213,22 @@ spec:
                     type: string
                     maxLength: 256
                   repeat:
-                    description: True if it only repeats failed backups.
+                    description: True if the run only retries failed backups.
                     type: boolean
               scheduledUntil:
                 description: All scheduled times up to this one were run, missed or suspended.
                 type: string
                 format: date-time
               observedSchedule:
-                description: The schedule and time zone for which scheduledUntil holds.
+                description: The schedule and time zone that scheduledUntil refers to.
                 type: string
                 maxLength: 256
               lastRepeatTime:
-                description: When failed backups of the last run were last repeated.
+                description: When the failed backups of the last run were last retried.
                 type: string
                 format: date-time
               nextRepeatTime:
-                description: When failed backups are repeated next.
+                description: When failed backups will be retried next.
                 type: string
                 format: date-time
               deletedInRun:
@@ -1225,7 +1247,8 @@ spec:
                 format: int64
                 minimum: 0
               volumes:
-                description: Some of the selected volumes, those with the oldest recovery point first.
+                description: A partial list of the selected volumes, beginning with the oldest recovery
+                  point.
                 type: array
                 items:
                   description: A volume that the policy selects.
@@ -1234,7 +1257,7 @@ spec:
                   - volumeID
                   properties:
                     volumeID:
-                      description: Id of the volume in Cinder.
+                      description: ID of the volume in Cinder.
                       type: string
                       maxLength: 64
                       pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
@@ -1243,7 +1266,8 @@ spec:
                       type: string
                       maxLength: 255
                     recoveryPoint:
-                      description: Snapshot time of its newest good backup; unset if it has none.
+                      description: Snapshot time of the newest good backup of the volume. Unset if it
+                        has none.
                       type: string
                       format: date-time
                     createdTime:
@@ -1252,12 +1276,14 @@ spec:
                       format: date-time
                 maxItems: 20
               oldestRecoveryPoint:
-                description: 'The time from which spec.rpo counts for the worst volume. For one without
-                  a backup: when it, or the policy, was created.'
+                description: The oldest recovery point among the selected volumes, which is compared with
+                  spec.rpo. For a volume without a backup, the creation time of the volume or of the policy
+                  is used.
                 type: string
                 format: date-time
               lostVolumes:
-                description: Some of the volumes that have dropped out of the selection and still exist.
+                description: A partial list of the volumes that have stopped matching the selector but
+                  still exist.
                 type: array
                 items:
                   description: A volume that the policy selects.
@@ -1266,7 +1292,7 @@ spec:
                   - volumeID
                   properties:
                     volumeID:
-                      description: Id of the volume in Cinder.
+                      description: ID of the volume in Cinder.
                       type: string
                       maxLength: 64
                       pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
@@ -1275,7 +1301,8 @@ spec:
                       type: string
                       maxLength: 255
                     recoveryPoint:
-                      description: Snapshot time of its newest good backup; unset if it has none.
+                      description: Snapshot time of the newest good backup of the volume. Unset if it
+                        has none.
                       type: string
                       format: date-time
                     createdTime:
@@ -1284,8 +1311,8 @@ spec:
                       format: date-time
                 maxItems: 20
               releasedVolumeIDs:
-                description: 'Volumes that have left the selection on purpose: by exclude, an edit of
-                  the selector, or a restore.'
+                description: Volumes that were deliberately removed from the selection by exclude, a change
+                  of the selector, or a restore.
                 type: array
                 items:
                   type: string
@@ -1293,7 +1320,8 @@ spec:
                   pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
                 maxItems: 10000
               observedSelector:
-                description: Digest of spec.selector without exclude, to notice an edit.
+                description: Digest of spec.selector without exclude, which the operator uses to detect
+                  changes.
                 type: string
                 maxLength: 64
               retention:
@@ -1308,13 +1336,14 @@ spec:
                     format: int64
                     minimum: 0
                   toDelete:
-                    description: Number of VolumeBackups to delete; with dryRun, that would be deleted.
+                    description: Number of VolumeBackups that will be deleted or, with dryRun, that would
+                      be deleted.
                     type: integer
                     format: int64
                     minimum: 0
                   preview:
-                    description: 'Some of the VolumeBackups: first those to delete, the oldest first,
-                      then the newest of those that are kept.'
+                    description: A partial list of the retention decisions. It begins with the VolumeBackups
+                      to delete, oldest first, followed by the newest ones that are kept.
                     type: array
                     items:
                       description: The decision of retention about one backup.
@@ -1334,14 +1363,15 @@ spec:
                               openstack
                             rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?([.][a-z0-9]([a-z0-9-]*[a-z0-9])?)*$')
                         recoveryPoint:
-                          description: When its snapshot was taken.
+                          description: Snapshot time of the backup.
                           type: string
                           format: date-time
                         kept:
                           description: True if the backup is kept.
                           type: boolean
                         why:
-                          description: Why it is kept or deleted; docs/policies.md explains the values.
+                          description: Why the backup is kept or deleted. docs/reference/policies.md explains
+                            the values.
                           type: array
                           items:
                             type: string
@@ -1359,40 +1389,40 @@ spec:
                     format: int64
                     minimum: 0
               earlierBackups:
-                description: Backups of this policy in the bank that have no VolumeBackup. Unset if there
-                  is none.
+                description: Backups of this policy in the bank that have no VolumeBackup, for example
+                  because the cluster was rebuilt. Unset if there are none.
                 type: object
                 required:
                 - count
                 properties:
                   count:
-                    description: Number of those that this policy has made. spec.retention.adopt makes
-                      VolumeBackups of them.
+                    description: Number of such backups that this policy created. spec.retention.adopt
+                      creates VolumeBackups for them.
                     type: integer
                     format: int64
                     minimum: 0
                   volumes:
-                    description: Number of volumes that they are of.
+                    description: Number of volumes that these backups belong to.
                     type: integer
                     format: int64
                     minimum: 0
                   oldestTime:
-                    description: Snapshot time of the oldest one.
+                    description: Snapshot time of the oldest of these backups.
                     type: string
                     format: date-time
                   newestTime:
-                    description: Snapshot time of the newest one.
+                    description: Snapshot time of the newest of these backups.
                     type: string
                     format: date-time
                   unproven:
-                    description: Number of others that may be of this policy, but do not show it. They
-                      are never adopted.
+                    description: Number of other backups that may belong to this policy, but do not record
+                      it. They are never adopted.
                     type: integer
                     format: int64
                     minimum: 0
               goneVolumes:
-                description: 'Only with spec.retention.expireGoneAfter: the volumes whose backups will
-                  expire.'
+                description: Volumes that are missing from Cinder and whose backups will expire. Set only
+                  with spec.retention.expireGoneAfter.
                 type: array
                 items:
                   description: A volume with backups of this policy that Cinder does not have any more.
@@ -1402,19 +1432,19 @@ spec:
                   - sinceTime
                   properties:
                     volumeID:
-                      description: Id that the volume had in Cinder.
+                      description: ID that the volume had in Cinder.
                       type: string
                       maxLength: 64
                       pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
                     sinceTime:
-                      description: When Cinder first said so. spec.retention.expireGoneAfter counts from
-                        here.
+                      description: When Cinder first reported the volume as missing. spec.retention.expireGoneAfter
+                        counts from this time.
                       type: string
                       format: date-time
                 maxItems: 2000
               unprotected:
-                description: Volumes of the project that no policy of this namespace backs up. Only the
-                  first policy, by name, of those with the same cloud credentials reports them.
+                description: Volumes of the project that no policy in this namespace backs up. If several
+                  policies use the same cloud credentials, only the first one by name reports them.
                 type: object
                 required:
                 - count
@@ -1425,7 +1455,7 @@ spec:
                     format: int64
                     minimum: 0
                   volumes:
-                    description: Some of these volumes, sorted by id.
+                    description: A partial list of these volumes, sorted by ID.
                     type: array
                     items:
                       description: A volume that the policy selects.
@@ -1434,7 +1464,7 @@ spec:
                       - volumeID
                       properties:
                         volumeID:
-                          description: Id of the volume in Cinder.
+                          description: ID of the volume in Cinder.
                           type: string
                           maxLength: 64
                           pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
@@ -1443,7 +1473,8 @@ spec:
                           type: string
                           maxLength: 255
                         recoveryPoint:
-                          description: Snapshot time of its newest good backup; unset if it has none.
+                          description: Snapshot time of the newest good backup of the volume. Unset if
+                            it has none.
                           type: string
                           format: date-time
                         createdTime:
@@ -1452,24 +1483,24 @@ spec:
                           format: date-time
                     maxItems: 20
               drills:
-                description: 'Deprecated: use condition Drilled. Numbers of the drills of spec.drill.'
+                description: 'Deprecated: use condition Drilled. Counts of the drills of spec.drill.'
                 type: object
                 required:
                 - working
                 - waiting
                 properties:
                   working:
-                    description: Drills that run.
+                    description: Number of running drills.
                     type: integer
                     format: int64
                     minimum: 0
                   waiting:
-                    description: Drills that are due and wait for their turn.
+                    description: Number of drills that are due and queued.
                     type: integer
                     format: int64
                     minimum: 0
                   foundDifferent:
-                    description: Drills that have found a difference.
+                    description: Number of drills that found a difference.
                     type: integer
                     format: int64
                     minimum: 0
@@ -1483,7 +1514,7 @@ spec:
                     type: string
                     format: date-time
                   lastRunTime:
-                    description: Scheduled time of the last ones.
+                    description: Scheduled time of the last BankChecks.
                     type: string
                     format: date-time
                   runs:
@@ -1501,7 +1532,7 @@ spec:
                     type: string
                     format: date-time
                   observedSchedule:
-                    description: The schedule and time zone for which scheduledUntil holds.
+                    description: The schedule and time zone that scheduledUntil refers to.
                     type: string
                     maxLength: 256
             default:

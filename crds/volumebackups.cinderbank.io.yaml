@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: a25f99c1aa912d82
+    cinderbank.io/schema-hash: 269b5c8d777c756e
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -37,7 +37,7 @@ spec:
       jsonPath: .status.phase
     - name: Reason
       type: string
-      description: Why the object is ready or not, in a word
+      description: Reason of the Ready condition
       jsonPath: .status.conditions[?(@.type=="Ready")].reason
     - name: Progress
       type: string
@@ -75,17 +75,17 @@ spec:
       priority: 1
     - name: Backup-ID
       type: string
-      description: Id of the backup, for a restore at any site
+      description: ID of the backup, for a restore at any site
       jsonPath: .status.backupID
       priority: 1
     - name: Locked-Until
       type: string
-      description: When the object lock of the backup ends
+      description: When the Object Lock of the backup expires
       jsonPath: .status.lockedUntil
       priority: 1
     - name: Message
       type: string
-      description: Why the object is ready or not
+      description: Message of the Ready condition
       jsonPath: .status.conditions[?(@.type=="Ready")].message
       priority: 1
     schema:
@@ -100,7 +100,7 @@ spec:
             description: 'cinderbank.io/v1alpha1: group and version of this object.'
             type: string
           kind:
-            description: 'VolumeBackup: what this object is.'
+            description: 'VolumeBackup: the kind of this object.'
             type: string
           metadata:
             type: object
@@ -118,7 +118,7 @@ spec:
                 type: object
                 properties:
                   volumeID:
-                    description: Id (UUID) of the volume in Cinder.
+                    description: ID (UUID) of the volume in Cinder.
                     type: string
                     maxLength: 36
                     x-kubernetes-validations:
@@ -147,7 +147,7 @@ spec:
                             openstack
                           rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?([.][a-z0-9]([a-z0-9-]*[a-z0-9])?)*$')
                   snapshotID:
-                    description: Id (UUID) of an existing snapshot in Cinder to back up. No new snapshot
+                    description: ID (UUID) of an existing snapshot in Cinder to back up. No new snapshot
                       is taken, and this one is never deleted. It must be available, and must exist until
                       the phase Imaging has ended.
                     type: string
@@ -167,9 +167,9 @@ spec:
                 - cloudName
                 properties:
                   secretName:
-                    description: Name of a Secret in this namespace. Its key clouds.yaml has the credentials,
-                      in the format of all OpenStack clients. For a private certificate authority it also
-                      has the key cacert (PEM).
+                    description: Name of a Secret in this namespace that has the OpenStack credentials
+                      under the key clouds.yaml, in the standard format. For a private certificate authority,
+                      add its certificate (PEM) under the key cacert.
                     type: string
                     maxLength: 253
                     x-kubernetes-validations:
@@ -184,8 +184,9 @@ spec:
                       rule: self.matches(r'^[^ ]+$')
                   nodesCloudName:
                     description: Name of a second entry in the same clouds.yaml, for the project of the
-                      cluster's nodes. Set it if the volumes are in another project and should be used
-                      as devices. The temporary or new volume is then moved there while it is attached.
+                      cluster's nodes. Set it to use the Device transport for volumes in another project.
+                      The temporary or new volume is then transferred to the nodes' project while it is
+                      attached.
                     type: string
                     maxLength: 253
                     x-kubernetes-validations:
@@ -205,8 +206,9 @@ spec:
                     - message: must be the name of a Kubernetes object in this namespace, such as openstack
                       rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?([.][a-z0-9]([a-z0-9-]*[a-z0-9])?)*$')
               server:
-                description: The server that has the volume; it is stored with the backup. A policy with
-                  selector.servers sets it, and so does `cinderbank backup --server`.
+                description: Description of the Nova server that the volume is attached to, which is stored
+                  with the backup. It is set by a policy with selector.servers, and by `cinderbank backup
+                  --server`.
                 type: object
                 required:
                 - id
@@ -215,7 +217,7 @@ spec:
                 - volumes
                 properties:
                   id:
-                    description: Id of the server in Nova.
+                    description: ID of the server in Nova.
                     type: string
                     maxLength: 64
                     pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
@@ -239,7 +241,7 @@ spec:
                       - volumeID
                       properties:
                         volumeID:
-                          description: Id of the volume in Cinder.
+                          description: ID of the volume in Cinder.
                           type: string
                           maxLength: 64
                           pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
@@ -307,7 +309,7 @@ spec:
                       - network
                       properties:
                         id:
-                          description: Id of the port in Neutron.
+                          description: ID of the port in Neutron.
                           type: string
                           maxLength: 64
                           pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
@@ -333,12 +335,13 @@ spec:
                 maxLength: 255
                 minLength: 1
               backupID:
-                description: Id of a backup of this source that this site has in the bank. The object
-                  then stands for it, and takes no snapshot. A policy with retention.adopt sets it.
+                description: ID of an existing backup of this source that this site wrote to the bank.
+                  The object adopts that backup instead of taking a snapshot. A policy with retention.adopt
+                  sets this field.
                 type: string
                 maxLength: 26
                 x-kubernetes-validations:
-                - message: 'must be a backup id: 26 upper-case letters and digits, as in status.backupID
+                - message: 'must be a backup ID: 26 upper-case letters and digits, as in status.backupID
                     of a VolumeBackup'
                   rule: self.matches(r'^[0-9A-HJKMNP-TV-Z]{26}$')
               description:
@@ -355,15 +358,15 @@ spec:
                 - Retain
                 - Delete
               cancel:
-                description: Set to true to stop the run and to clean up; its phase then becomes Canceled.
-                  It cannot be set back to false, and has no effect once the phase is final.
+                description: Set to true to stop the operation and clean up. The phase then becomes Canceled.
+                  The field cannot be set back to false, and has no effect once the phase is final.
                 type: boolean
               hold:
                 description: While true, the backup in the bank is not deleted. If deletionPolicy is Delete,
                   the deletion of this object waits. Can be changed at any time.
                 type: boolean
               timeouts:
-                description: Time limits of the steps.
+                description: Timeouts of the individual steps, for example 90s, 15m or 1h30m.
                 type: object
                 default:
                   snapshot: 10m
@@ -373,7 +376,7 @@ spec:
                   attach: 5m
                 properties:
                   snapshot:
-                    description: For Cinder to take the snapshot.
+                    description: Timeout for Cinder to take the snapshot.
                     type: string
                     default: 10m
                     maxLength: 24
@@ -385,7 +388,7 @@ spec:
                         + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
                         ''))].all(s, s >= 1 && s <= 2592000)
                   clone:
-                    description: For Cinder to create the temporary volume of a backup.
+                    description: Timeout for Cinder to create the temporary volume of a backup.
                     type: string
                     default: 1h
                     maxLength: 24
@@ -397,8 +400,8 @@ spec:
                         + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
                         ''))].all(s, s >= 1 && s <= 2592000)
                   image:
-                    description: For Cinder to copy the volume into the temporary image, or for a restore
-                      out of it.
+                    description: Timeout for Cinder to copy the volume into the temporary Glance image
+                      or, in a restore, out of it.
                     type: string
                     default: 6h
                     maxLength: 24
@@ -422,8 +425,8 @@ spec:
                         + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
                         ''))].all(s, s >= 1 && s <= 2592000)
                   attach:
-                    description: For a Job with a device to start. After that, transport Auto continues
-                      through Glance.
+                    description: Timeout for a Job with an attached device to start. After it, the transport
+                      Auto falls back to Glance.
                     type: string
                     default: 5m
                     maxLength: 24
@@ -435,7 +438,7 @@ spec:
                         + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
                         ''))].all(s, s >= 1 && s <= 2592000)
               retryLimit:
-                description: How often a failed step is repeated before the phase becomes Failed. Outages
+                description: Number of retries of a failed step before the phase becomes Failed. Outages
                   do not count.
                 type: integer
                 format: int64
@@ -443,19 +446,19 @@ spec:
                 maximum: 100
                 minimum: 0
               incremental:
-                description: Auto stores only what has changed since the newest usable backup of the same
-                  volume that this site has in the bank, if there is one. Each backup can still be restored
-                  by itself, and any can be deleted. Full stores everything again.
+                description: Auto creates an incremental backup, which stores only the changes since this
+                  site's newest usable backup of the volume, if there is one. Every backup can still be
+                  restored or deleted independently. Full stores all data again.
                 type: string
                 default: Auto
                 enum:
                 - Auto
                 - Full
               transport:
-                description: How the volume is read. Device attaches a copy of it to a Job. Raw and Vdi
-                  copy it into a Glance image of that format; Vdi has only used data. Glance chooses between
-                  these two. Auto uses Device, unless that is impossible; status.noDevice then says why.
-                  Qcow2 is deprecated and means Glance.
+                description: How the volume is read. Device attaches a copy of the volume to a Job. Raw
+                  and Vdi copy it into a Glance image of that format, and a Vdi image contains only used
+                  data. Glance chooses between Raw and Vdi. Auto uses Device if possible and otherwise
+                  Glance, with the reason in status.noDevice. Qcow2 is deprecated and means Glance.
                 type: string
                 default: Auto
                 enum:
@@ -466,11 +469,12 @@ spec:
                 - Vdi
                 - Qcow2
               encryptedVolumes:
-                description: What to do with a volume that Cinder encrypts. Reencrypt reads its plain
-                  text from a device, and encrypts it with the bank's key. EscrowKey copies the ciphertext
+                description: How to back up a volume that Cinder encrypts. Reencrypt reads the plaintext
+                  from a device and encrypts it with the bank's encryption key. EscrowKey copies the ciphertext
                   through Glance, and stores the volume's key from the key manager (Barbican) with it,
-                  encrypted with the bank's key. Both need a bank with encryption, and anyone who has
-                  the bank's key can restore the volume at any site. Refuse fails before anything is created.
+                  encrypted with the bank's key. Both require an encrypted bank, and anyone who has the
+                  bank's key can restore the volume at any site. With Refuse, the backup fails before
+                  anything is created.
                 type: string
                 default: Reencrypt
                 enum:
@@ -504,20 +508,20 @@ spec:
                     - message: must be a name of lower-case letters, digits and -, such as shop-1
                       rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?$')
                   size:
-                    description: Number of VolumeBackups in the set. They wait two minutes for one that
-                      does not exist.
+                    description: Number of VolumeBackups in the set. The members wait up to two minutes
+                      for a missing member to be created.
                     type: integer
                     format: int64
                     maximum: 64
                     minimum: 1
                   partial:
-                    description: True if other volumes belong with these and are not in the set. Together
+                    description: True if related volumes are missing from the set. The conditions Together
                       and Consistent are then False.
                     type: boolean
               hooks:
-                description: 'Commands that run in Pods of this namespace: in this order before the snapshots,
-                  and in reverse order after them. They run once for a set. The namespace and the Pods
-                  must allow it; see docs/servers.md.'
+                description: Commands that run in Pods of this namespace, in the listed order before the
+                  snapshots and in reverse order after them. They run once per set. The namespace and
+                  the Pods must allow hooks; see docs/hooks.md.
                 type: array
                 items:
                   description: Commands that run in Pods before and after the snapshots.
@@ -527,21 +531,22 @@ spec:
                   - podSelector
                   properties:
                     name:
-                      description: Name of the hook, for messages.
+                      description: Name of the hook, which is shown in messages.
                       type: string
                       maxLength: 63
                       x-kubernetes-validations:
                       - message: must be a name of lower-case letters, digits and -, such as shop-1
                         rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?$')
                     podSelector:
-                      description: The hook runs in all running Pods with these labels at once, when all
-                        can take part. There must be 1 to 16.
+                      description: Selects the Pods in which the hook runs. It must match 1 to 16 running
+                        Pods. The hook starts in all of them in parallel, once all of them are able to
+                        run it.
                       type: object
                       required:
                       - matchLabels
                       properties:
                         matchLabels:
-                          description: Labels that a Pod must have, all of them.
+                          description: A Pod must have all of these labels.
                           type: object
                           additionalProperties:
                             type: string
@@ -551,36 +556,37 @@ spec:
                           - message: set at least one label; an empty map would match all Pods
                             rule: self.size() > 0
                     container:
-                      description: The container. The Pod's annotation cinderbank.io/hook-containers must
-                        list it. Defaults to the first one there.
+                      description: Container in which the hook runs. It must be listed in the Pod's annotation
+                        cinderbank.io/hook-containers, and defaults to the first container listed there.
                       type: string
                       maxLength: 63
                       x-kubernetes-validations:
                       - message: must be a name of lower-case letters, digits and -, such as shop-1
                         rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?$')
                     before:
-                      description: Runs with `sh -ec` before the snapshots. Take passwords from the container's
-                        environment or files.
+                      description: Command that runs with `sh -ec` before the snapshots. Read passwords
+                        from the container's environment or files.
                       type: string
                       maxLength: 2048
                       minLength: 1
                     readyLine:
-                      description: For a lock that ends with its session. The snapshots begin when `before`
-                        prints this line. It must keep running until its standard input is closed after
-                        the snapshots, and then exit with 0.
+                      description: If set, the snapshots begin when `before` prints this line. Use it
+                        for a database lock that is released when its session ends. The command must keep
+                        running until its standard input is closed after the snapshots, and then exit
+                        with code 0.
                       type: string
                       maxLength: 255
                       x-kubernetes-validations:
                       - message: must be one line of ASCII
                         rule: self.matches(r'^[ -~]+$')
                     after:
-                      description: Runs with `sh -ec` after the snapshots, also if `before` failed. It
-                        is tried three times.
+                      description: Command that runs with `sh -ec` after the snapshots, even if `before`
+                        failed. It is tried up to three times.
                       type: string
                       maxLength: 2048
                       minLength: 1
                     timeout:
-                      description: Time limit for each command.
+                      description: Timeout for each command.
                       type: string
                       default: 30s
                       maxLength: 24
@@ -592,8 +598,9 @@ spec:
                           + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
                           ''))].all(s, s >= 1 && s <= 2592000)
                     maxFreeze:
-                      description: This long after `before` the container thaws by itself, also without
-                        the operator. That counts as an error.
+                      description: Maximum time that the application stays frozen after `before`. The
+                        container then thaws it automatically, even if the operator is down. This counts
+                        as a hook error.
                       type: string
                       default: 2m
                       maxLength: 24
@@ -605,8 +612,8 @@ spec:
                           + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
                           ''))].all(s, s >= 1 && s <= 2592000)
                     onError:
-                      description: 'Fail: the backups of the set fail. Continue: they are made, and their
-                        condition Consistent is False.'
+                      description: What happens if the hook fails. With Fail, the backups of the set fail.
+                        With Continue, they are created, and their condition Consistent is False.
                       type: string
                       default: Fail
                       enum:
@@ -619,7 +626,7 @@ spec:
                     rule: has(self.before) || !has(self.readyLine)
                 maxItems: 8
                 x-kubernetes-validations:
-                - message: each hook needs a name of its own
+                - message: each hook needs a unique name
                   rule: self.all(a, self.exists_one(b, a.name == b.name))
               copies:
                 description: 'Deprecated: use spec.copyTo of the BackupBank. Other banks that get a copy
@@ -731,12 +738,12 @@ spec:
                 format: int64
                 minimum: 0
               phase:
-                description: Phase of the run. A backup goes through Pending, Snapshotting, Cloning, Imaging,
+                description: Current phase. A backup goes through Pending, Snapshotting, Cloning, Imaging,
                   Transferring, Committing and CleaningUp. A restore goes through Pending, Transferring,
-                  CreatingVolume and CleaningUp; a drill also through Imaging and Comparing. With a device
-                  there is no Imaging, and CreatingVolume comes before Transferring. Queued means that
-                  it waits for a free transfer slot. Both end in Completed, Failed or Canceled. After
-                  that the phase only changes to Deleting.
+                  CreatingVolume and CleaningUp, and a drill also through Imaging and Comparing. The Device
+                  transport skips Imaging, and has CreatingVolume before Transferring. Queued means waiting
+                  for a free transfer slot. The final phase is Completed, Failed or Canceled, and can
+                  only change to Deleting.
                 type: string
                 enum:
                 - Pending
@@ -754,11 +761,13 @@ spec:
                 - Failed
                 - Canceled
               conditions:
-                description: Ready (True when Completed), Reconciling (True while the operator works on
-                  it), Stalled (True when someone has to act), Accepted, Banked, CleanedUp.
+                description: Ready is True when the phase is Completed. Reconciling is True while the
+                  operator is working on the object. Stalled is True if manual action is needed. Other
+                  conditions include Accepted, Banked and CleanedUp.
                 type: array
                 items:
-                  description: One statement about the object. `kubectl wait` and GitOps tools read it.
+                  description: A standard Kubernetes condition, which `kubectl wait` and GitOps tools
+                    can read.
                   type: object
                   required:
                   - type
@@ -768,23 +777,24 @@ spec:
                   - lastTransitionTime
                   properties:
                     type:
-                      description: 'What the condition is about: Ready, Reconciling, Stalled and others.'
+                      description: Type of the condition, such as Ready, Reconciling or Stalled.
                       type: string
                       maxLength: 316
                     status:
-                      description: True, False or Unknown.
+                      description: 'Status of the condition: True, False or Unknown.'
                       type: string
                       enum:
                       - 'True'
                       - 'False'
                       - Unknown
                     reason:
-                      description: One stable CamelCase word that says why. A script may compare it.
+                      description: Machine-readable reason in CamelCase. It is stable, so scripts can
+                        rely on it.
                       type: string
                       maxLength: 1024
                       minLength: 1
                     message:
-                      description: An explanation for people, with what to do. The wording may change
+                      description: Human-readable explanation, including what to do. The wording may change
                         in any release.
                       type: string
                       maxLength: 32768
@@ -802,7 +812,8 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               progress:
-                description: How far the transfer is.
+                description: Progress of the transfer. All byte counts except bytesStored refer to uncompressed
+                  volume data.
                 type: object
                 required:
                 - summary
@@ -820,7 +831,8 @@ spec:
                     type: string
                     maxLength: 1024
                   percent:
-                    description: Share of the volume that is done. 100 only if all of it is.
+                    description: Percentage of the volume that has been processed. It is 100 only when
+                      the whole volume is done.
                     type: integer
                     format: int64
                     maximum: 100
@@ -831,7 +843,7 @@ spec:
                     format: int64
                     minimum: 0
                   bytesProcessed:
-                    description: Bytes of the volume that are done.
+                    description: Bytes of the volume that have been processed.
                     type: integer
                     format: int64
                     minimum: 0
@@ -841,7 +853,8 @@ spec:
                     format: int64
                     minimum: 0
                   bytesReused:
-                    description: Bytes that an earlier backup had already stored.
+                    description: Bytes that were deduplicated, because an earlier backup had already stored
+                      them.
                     type: integer
                     format: int64
                     minimum: 0
@@ -863,14 +876,14 @@ spec:
                     format: int64
                     minimum: 0
               backupID:
-                description: 'Id of the backup in the bank: 26 letters and digits that sort by time. For
+                description: 'ID of the backup in the bank: 26 letters and digits that sort by time. For
                   a VolumeBackup it is chosen before anything is created; with the name of the site it
                   identifies the backup at every other site. For a VolumeRestore it is the backup that
                   is restored.'
                 type: string
                 maxLength: 26
                 x-kubernetes-validations:
-                - message: 'must be a backup id: 26 upper-case letters and digits, as in status.backupID
+                - message: 'must be a backup ID: 26 upper-case letters and digits, as in status.backupID
                     of a VolumeBackup'
                   rule: self.matches(r'^[0-9A-HJKMNP-TV-Z]{26}$')
               site:
@@ -881,12 +894,13 @@ spec:
                 - message: must be a short name of lower-case letters, digits and -, such as paris-1
                   rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?$')
               project:
-                description: 'The OpenStack project in which the temporary resources are: its id, region
-                  and Keystone.'
+                description: ID, region and Keystone of the OpenStack project that contains the temporary
+                  resources.
                 type: string
                 maxLength: 1024
               cloud:
-                description: Cloud, project and region, for people. The wording may change in any release.
+                description: Human-readable description of the cloud, project and region. The wording
+                  may change in any release.
                 type: string
                 maxLength: 1024
               nodesProject:
@@ -894,14 +908,14 @@ spec:
                 type: string
                 maxLength: 1024
               source:
-                description: The backed-up volume, as it was at that time.
+                description: Properties of the backed-up volume at the time of the backup.
                 type: object
                 required:
                 - volumeID
                 - sizeGiB
                 properties:
                   volumeID:
-                    description: Id of the volume in Cinder.
+                    description: ID of the volume in Cinder.
                     type: string
                     maxLength: 64
                     pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
@@ -940,25 +954,26 @@ spec:
                     - provider
                     properties:
                       provider:
-                        description: For example luks.
+                        description: Encryption provider, for example luks.
                         type: string
                         maxLength: 1024
                       cipher:
-                        description: For example aes-xts-plain64.
+                        description: Cipher, for example aes-xts-plain64.
                         type: string
                         maxLength: 1024
                       keySizeBits:
-                        description: For example 256.
+                        description: Key size in bits, for example 256.
                         type: integer
                         format: int64
                         maximum: 1048576
                         minimum: 0
                       controlLocation:
-                        description: 'Where the volume is decrypted. front-end: on the server''s host.'
+                        description: Where the volume is decrypted. The value front-end means on the compute
+                          host.
                         type: string
                         maxLength: 1024
                       keyID:
-                        description: Id of the key in the key manager of the volume's own site.
+                        description: ID of the key in the key manager of the volume's own site.
                         type: string
                         maxLength: 64
                         pattern: ^[A-Za-z0-9-]*$
@@ -967,7 +982,7 @@ spec:
                     type: string
                     maxLength: 1024
                   snapshotID:
-                    description: Id of the snapshot that the volume was created from, if any.
+                    description: ID of the snapshot that the volume was created from, if any.
                     type: string
                     maxLength: 64
                     pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
@@ -991,7 +1006,7 @@ spec:
                       maxLength: 65536
                     maxProperties: 1024
                   serverIDs:
-                    description: Ids of the servers that the volume was attached to.
+                    description: IDs of the servers that the volume was attached to.
                     type: array
                     items:
                       type: string
@@ -999,8 +1014,8 @@ spec:
                       pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
                     maxItems: 4096
               persistentVolumeClaim:
-                description: 'The PersistentVolumeClaim and its PersistentVolume. For a backup: the claim
-                  that has the source. For a restore: the claim that gets the new volume.'
+                description: The PersistentVolumeClaim (PVC) and its PersistentVolume. In a backup, this
+                  is the PVC of the source volume. In a restore, it is the PVC that gets the new volume.
                 type: object
                 required:
                 - name
@@ -1021,14 +1036,14 @@ spec:
                     - message: must be the name of a Kubernetes object in this namespace, such as openstack
                       rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?([.][a-z0-9]([a-z0-9-]*[a-z0-9])?)*$')
                   storageClassName:
-                    description: Its StorageClass; empty for none.
+                    description: StorageClass of the PVC. Empty if it has none.
                     type: string
                     maxLength: 253
                     x-kubernetes-validations:
                     - message: must be the name of a StorageClass, or empty for none
                       rule: self.matches(r'^([a-z0-9]([a-z0-9.-]*[a-z0-9])?)?$')
                   accessModes:
-                    description: Its access modes.
+                    description: Access modes of the PVC.
                     type: array
                     items:
                       type: string
@@ -1039,31 +1054,31 @@ spec:
                       - ReadWriteOncePod
                     maxItems: 4
                   volumeMode:
-                    description: Filesystem or Block.
+                    description: 'Volume mode of the PVC: Filesystem or Block.'
                     type: string
                     default: Filesystem
                     enum:
                     - Filesystem
                     - Block
                   fsType:
-                    description: File system that the PersistentVolume names, if any. `unknown` if the
-                      operator may not read it.
+                    description: File system type of the PersistentVolume, if any. It is `unknown` if
+                      the operator may not read the PersistentVolume.
                     type: string
                     maxLength: 32
                   metadata:
                     description: The labels and annotations that a backup stores, or that a restore gives
-                      to a claim that it creates.
+                      to a PVC that it creates.
                     type: object
                     properties:
                       labels:
-                        description: The labels of the claim, without those that belong to its cluster.
+                        description: Labels of the PVC, except for cluster-specific ones.
                         type: object
                         additionalProperties:
                           type: string
                           maxLength: 65536
                         maxProperties: 1024
                       annotations:
-                        description: The annotations.
+                        description: Annotations of the PVC, except for cluster-specific ones.
                         type: object
                         additionalProperties:
                           type: string
@@ -1077,12 +1092,12 @@ spec:
                           maxLength: 317
                         maxItems: 16
                   creator:
-                    description: 'Only in a restore: what created the backed-up PVC. See docs/databases.md.'
+                    description: What created the backed-up PVC. Set only in a restore. See docs/databases.md.
                     type: object
                     properties:
                       kind:
-                        description: Manifest (a StatefulSet or a deployment tool), Controller, Pod (an
-                          ephemeral volume) or Unknown.
+                        description: 'Kind of creator: Manifest (a StatefulSet or a deployment tool),
+                          Controller, Pod (for an ephemeral volume) or Unknown.'
                         type: string
                         default: Unknown
                         enum:
@@ -1091,7 +1106,7 @@ spec:
                         - Controller
                         - Unknown
                       evidence:
-                        description: The owner, field manager or label that shows it.
+                        description: The owner reference, field manager or label that identifies the creator.
                         type: string
                         maxLength: 512
                       guessed:
@@ -1117,8 +1132,8 @@ spec:
                 type: string
                 maxLength: 64
               transport:
-                description: 'Device, or the image format in which the data goes through Glance: as in
-                  spec.transport, or as Auto chose.'
+                description: 'The transport in use: Device, or the image format in which the data passes
+                  through Glance.'
                 type: string
                 enum:
                 - Device
@@ -1126,14 +1141,14 @@ spec:
                 - Qcow2
                 - Vdi
               noDevice:
-                description: Why the volume is not used as a device, although spec.transport allows that.
+                description: Why the Device transport is not used, although spec.transport allows it.
                 type: object
                 required:
                 - reason
                 - message
                 properties:
                   reason:
-                    description: One stable CamelCase word, for example DriverMissing.
+                    description: Stable, machine-readable reason, for example DriverMissing.
                     type: string
                     maxLength: 1024
                   message:
@@ -1141,20 +1156,21 @@ spec:
                     type: string
                     maxLength: 32768
               transportReason:
-                description: Why this transport was chosen, in one stable CamelCase word, for example
-                  MostlyEmpty.
+                description: Why this transport was chosen, as a stable, machine-readable reason, for
+                  example MostlyEmpty.
                 type: string
                 maxLength: 64
               startTime:
-                description: When the work began.
+                description: When the backup or restore started.
                 type: string
                 format: date-time
               completionTime:
-                description: When the run ended as Completed, Failed or Canceled.
+                description: When the phase became Completed, Failed or Canceled.
                 type: string
                 format: date-time
               outcome:
-                description: How the run ends.
+                description: Result of the backup or restore. It is decided once, before the cleanup of
+                  temporary resources has finished.
                 type: object
                 required:
                 - phase
@@ -1163,18 +1179,18 @@ spec:
                 - time
                 properties:
                   phase:
-                    description: Completed, Failed or Canceled.
+                    description: 'The final phase: Completed, Failed or Canceled.'
                     type: string
                     enum:
                     - Completed
                     - Failed
                     - Canceled
                   reason:
-                    description: One stable CamelCase word that says why.
+                    description: Stable, machine-readable reason in CamelCase.
                     type: string
                     maxLength: 1024
                   message:
-                    description: An explanation for people.
+                    description: Human-readable explanation.
                     type: string
                     maxLength: 32768
                   time:
@@ -1194,7 +1210,7 @@ spec:
                 - retryable
                 properties:
                   reason:
-                    description: One stable CamelCase word, for example QuotaExceeded.
+                    description: Stable, machine-readable reason, for example QuotaExceeded.
                     type: string
                     maxLength: 1024
                   message:
@@ -1202,7 +1218,8 @@ spec:
                     type: string
                     maxLength: 32768
                   requestID:
-                    description: OpenStack's request id (req-...), which the logs of the cloud contain.
+                    description: OpenStack request ID (req-...), for finding the request in the logs of
+                      the cloud.
                     type: string
                     maxLength: 1024
                   time:
@@ -1210,11 +1227,11 @@ spec:
                     type: string
                     format: date-time
                   retryable:
-                    description: True if the operator retries by itself.
+                    description: True if the operator retries automatically.
                     type: boolean
               failures:
-                description: Number of failures in a row. The operator waits longer after each of them.
-                  spec.retryLimit does not limit these, but the tries in intents.
+                description: Number of consecutive failures. The operator backs off longer after each
+                  one. spec.retryLimit applies to the tries in status.intents, not to this number.
                 type: integer
                 format: int64
                 minimum: 0
@@ -1223,16 +1240,19 @@ spec:
                 type: string
                 format: date-time
               delay:
-                description: What has held the run up since its last progress, and for how long.
+                description: What has delayed the backup or restore since it last made progress, and for
+                  how long.
                 type: object
                 required:
                 - state
                 - time
                 properties:
                   state:
-                    description: 'Unobserved: cloud, bank or cluster cannot be read. Failing: a step or
-                      a transfer fails. Waiting: for a Pod, a claim or a resource. Queued: others come
-                      first. Working: the cause is gone, but the run is no further than before.'
+                    description: Kind of delay. Unobserved means that the cloud, bank or cluster cannot
+                      be read. Failing means that a step or transfer is failing. Waiting means that a
+                      Pod, PVC or other resource is not ready. Queued means that other operations are
+                      ahead in the queue. Working means that the cause is resolved, but there is no new
+                      progress yet.
                     type: string
                     enum:
                     - Unobserved
@@ -1241,39 +1261,40 @@ spec:
                     - Queued
                     - Working
                   reason:
-                    description: The latest cause in one stable CamelCase word, for example PodNotStarted.
+                    description: The latest cause as a stable, machine-readable reason, for example PodNotStarted.
                     type: string
                     maxLength: 1024
                   message:
-                    description: The latest cause, for people.
+                    description: Human-readable explanation of the latest cause.
                     type: string
                     maxLength: 32768
                   time:
-                    description: The seconds are counted up to this time.
+                    description: The time up to which the durations of this delay are counted.
                     type: string
                     format: date-time
                   needsPerson:
-                    description: True if the cause stays until someone corrects it.
+                    description: True if manual action is needed to resolve the cause.
                     type: boolean
                   heldSeconds:
-                    description: How long the run was held up, by all causes together.
+                    description: Total delay in seconds, from all causes.
                     type: integer
                     format: int64
                     minimum: 0
                   pausedSeconds:
-                    description: How long it has been Working, or Queued at the same position.
+                    description: Seconds spent in the state Working, or in the state Queued at the same
+                      queue position.
                     type: integer
                     format: int64
                     minimum: 0
                   workedSeconds:
-                    description: How long it had worked before. The more work would be lost, the longer
-                      the run waits.
+                    description: Seconds of work before the delay. The more work would be lost, the longer
+                      the operator waits before it gives up.
                     type: integer
                     format: int64
                     minimum: 0
               furthestBytes:
-                description: The most bytes that any attempt of the present transfer has processed. Only
-                  more than this counts as progress.
+                description: Highest number of bytes that any attempt of the current transfer has processed.
+                  A new attempt counts as progress only after it exceeds this number.
                 type: integer
                 format: int64
                 minimum: 0
@@ -1284,7 +1305,7 @@ spec:
                 minimum: 0
               temporaries:
                 description: Temporary resources that currently exist because of this object. Empty after
-                  the clean-up.
+                  the cleanup.
                 type: array
                 items:
                   description: A temporary resource that currently exists because of this object.
@@ -1294,11 +1315,11 @@ spec:
                   - id
                   properties:
                     kind:
-                      description: snapshot, volume, image, persistentvolume or persistentvolumeclaim.
+                      description: 'Kind of resource: snapshot, volume, image, persistentvolume or persistentvolumeclaim.'
                       type: string
                       maxLength: 1024
                     id:
-                      description: Its id in Cinder or Glance, or its uid in Kubernetes.
+                      description: ID of the resource in Cinder or Glance, or its UID in Kubernetes.
                       type: string
                       maxLength: 64
                       pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
@@ -1308,11 +1329,11 @@ spec:
                       maxLength: 1024
                 maxItems: 64
               intents:
-                description: Actions that the operator has begun. For its own use.
+                description: For internal use. Actions that the operator has started.
                 type: array
                 items:
-                  description: An action that the operator began. After a lost answer it uses this to
-                    find the result.
+                  description: An action that the operator started. If the response is lost, the operator
+                    uses this record to find the result.
                   type: object
                   required:
                   - step
@@ -1327,14 +1348,14 @@ spec:
                       type: string
                       format: date-time
                     tries:
-                      description: How often the action was started because its earlier result failed
-                        or disappeared. Tries before a change of transport do not count.
+                      description: Number of attempts. An action is repeated if its result failed or disappeared.
+                        Attempts before a change of transport do not count.
                       type: integer
                       format: int64
                       default: 1
                       minimum: 0
                     resourceID:
-                      description: Id of the result, if it is known.
+                      description: ID of the result, if it is known.
                       type: string
                       maxLength: 64
                       pattern: ^[A-Za-z0-9._-]*$
@@ -1349,18 +1370,19 @@ spec:
                 maxLength: 128
                 pattern: ^[a-z0-9]+:[0-9a-f]+$
               baseBackupID:
-                description: Id of the earlier backup of this volume whose unchanged data is shared; progress.bytesReused
-                  says how much. That backup can be deleted at any time without affecting this one.
+                description: ID of the earlier backup of this volume that this incremental backup was
+                  deduplicated against; see progress.bytesReused. That backup can be deleted at any time
+                  without affecting this one.
                 type: string
                 maxLength: 26
                 x-kubernetes-validations:
-                - message: 'must be a backup id: 26 upper-case letters and digits, as in status.backupID
+                - message: 'must be a backup ID: 26 upper-case letters and digits, as in status.backupID
                     of a VolumeBackup'
                   rule: self.matches(r'^[0-9A-HJKMNP-TV-Z]{26}$')
               lockedUntil:
-                description: Until when object lock keeps all that the backup needs in its bank, as its
-                  seal claims. It stays when that time has passed. Unset if the backup was made without
-                  spec.lock of the BackupBank.
+                description: When the S3 Object Lock of the backup expires, according to its commit record.
+                  The field remains set after that time. Unset if the BackupBank had no spec.lock when
+                  the backup was created.
                 type: string
                 format: date-time
               loss:
@@ -1372,7 +1394,7 @@ spec:
                 - message
                 properties:
                   reason:
-                    description: BackupGone, BankGone or BackupDamaged.
+                    description: 'Kind of loss: BackupGone, BankGone or BackupDamaged.'
                     type: string
                     maxLength: 1024
                   message:
@@ -1380,16 +1402,16 @@ spec:
                     type: string
                     maxLength: 1024
               set:
-                description: How far the snapshots of the set and the hooks are. The conditions Together
-                  and Consistent show the result.
+                description: Progress of the snapshots and hooks of the set. The conditions Together and
+                  Consistent show the result.
                 type: object
                 required:
                 - stage
                 - deadline
                 properties:
                   stage:
-                    description: The leader goes through Freezing, Snapshotting and Thawing. The other
-                      members are Following. All end in Done.
+                    description: Stage of this member of the set. The leader goes through Freezing, Snapshotting
+                      and Thawing, while the other members are Following. The final stage is Done.
                     type: string
                     enum:
                     - WaitingForQuota
@@ -1404,12 +1426,13 @@ spec:
                     type: string
                     format: date-time
                   leader:
-                    description: Backup id of the member that runs the hooks and decides for the set.
+                    description: Backup ID of the leader, which is the member that runs the hooks and
+                      coordinates the set.
                     type: string
                     maxLength: 26
                     pattern: ^[0-9A-Z]*$
                   members:
-                    description: 'Only for the leader: the backup ids of the members.'
+                    description: Backup IDs of the members. Set only on the leader.
                     type: array
                     items:
                       type: string
@@ -1424,7 +1447,7 @@ spec:
                       maxLength: 26
                     maxItems: 64
                   targets:
-                    description: 'Only for the leader: the containers that may be frozen.'
+                    description: The containers that may be frozen. Set only on the leader.
                     type: array
                     items:
                       description: A container in which a hook runs.
@@ -1448,7 +1471,8 @@ spec:
                           maxLength: 1024
                     maxItems: 128
                   hooksDone:
-                    description: 'Only for the leader: the number of hooks whose command `before` is done.'
+                    description: Number of hooks whose `before` command has finished. Set only on the
+                      leader.
                     type: integer
                     format: int64
                     minimum: 0
@@ -1463,7 +1487,7 @@ spec:
                     - message
                     properties:
                       reason:
-                        description: One stable CamelCase word, for example HookFailed.
+                        description: Stable, machine-readable reason, for example HookFailed.
                         type: string
                         maxLength: 1024
                       message:
@@ -1474,34 +1498,37 @@ spec:
                         description: True if the backup fails because of it.
                         type: boolean
                   waitingFor:
-                    description: 'Only for the leader: the hook and the Pod that it waits for, and why.'
+                    description: The hook and Pod that the leader is waiting for, and why. Set only on
+                      the leader.
                     type: string
                     maxLength: 1024
                   silentSinceTime:
-                    description: 'Only for the leader: since when a Pod of a hook cannot take part.'
+                    description: The time since which a Pod has been unable to run its hook. Set only
+                      on the leader.
                     type: string
                     format: date-time
               sourceTags:
-                description: Tags that the backup gets for the server of the volume, for its claim in
-                  another namespace, or because the claim that its metadata names does not have it any
-                  more.
+                description: Tags that the operator adds to the backup. They record the server of the
+                  volume, its PVC in another namespace, or that the PVC named in the volume's metadata
+                  does not use the volume any more.
                 type: object
                 additionalProperties:
                   type: string
                   maxLength: 255
                 maxProperties: 16
               serverDescription:
-                description: Like spec.server, as JSON text. Set if the volume turned out to be the only
-                  one of a server.
+                description: Description of the server in the format of spec.server, as JSON text. Set
+                  if the volume is the only volume of a server.
                 type: string
                 maxLength: 262144
               adopted:
-                description: True if this object took no snapshot, and stands for a backup that it found
-                  in the bank.
+                description: True if this object adopted an existing backup in the bank instead of taking
+                  a snapshot.
                 type: boolean
               ignoresDelete:
-                description: True if deletionPolicy was Delete before the object found its backup. Deleting
-                  the object then keeps the backup, until deletionPolicy has been Retain once.
+                description: True if deletionPolicy was already Delete when the object adopted its backup.
+                  Deleting the object then keeps the backup. To enable deletion, set deletionPolicy to
+                  Retain and then back to Delete.
                 type: boolean
               copies:
                 description: 'Deprecated: use status.copies of the BackupBank. The copies of spec.copies;
@@ -1525,18 +1552,18 @@ spec:
                       - message: must be the name of a Kubernetes object in this namespace, such as openstack
                         rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?([.][a-z0-9]([a-z0-9-]*[a-z0-9])?)*$')
                     backupID:
-                      description: Id of the copy in that bank. It is the id of the backup, unless that
+                      description: ID of the copy in that bank. It is the ID of the backup, unless that
                         bank has lost an earlier copy.
                       type: string
                       maxLength: 26
                       x-kubernetes-validations:
-                      - message: 'must be a backup id: 26 upper-case letters and digits, as in status.backupID
+                      - message: 'must be a backup ID: 26 upper-case letters and digits, as in status.backupID
                           of a VolumeBackup'
                         rule: self.matches(r'^[0-9A-HJKMNP-TV-Z]{26}$')
                     phase:
-                      description: 'Pending, Copying, then Completed. After an error Retrying, or Stalled
-                        if someone has to act. While the object is deleted: Deleting, then Deleted, or
-                        Left if the copy stays in its bank.'
+                      description: The phase is Pending, Copying, and then Completed. After an error it
+                        is Retrying, or Stalled if manual action is needed. While the object is being
+                        deleted, it is Deleting and then Deleted, or Left if the copy stays in its bank.
                       type: string
                       enum:
                       - Pending
@@ -1548,11 +1575,11 @@ spec:
                       - Deleted
                       - Left
                     reason:
-                      description: One stable CamelCase word that says why.
+                      description: Stable, machine-readable reason in CamelCase.
                       type: string
                       maxLength: 128
                     message:
-                      description: An explanation for people.
+                      description: Human-readable explanation.
                       type: string
                       maxLength: 1024
                     lastTransitionTime:
@@ -1565,7 +1592,7 @@ spec:
                       format: int64
                       minimum: 0
                     failures:
-                      description: Number of failures in a row.
+                      description: Number of consecutive failures.
                       type: integer
                       format: int64
                       minimum: 0
@@ -1578,12 +1605,12 @@ spec:
                       type: string
                       format: date-time
                     lockedUntil:
-                      description: Until when object lock keeps the copy in its bank, as its own seal
-                        claims. Unset if that bank did not lock it.
+                      description: When the S3 Object Lock of the copy expires, according to its commit
+                        record. Unset if the copy is not locked.
                       type: string
                       format: date-time
                     progress:
-                      description: How far the copy is.
+                      description: Progress of the copy.
                       type: object
                       required:
                       - summary
@@ -1601,7 +1628,8 @@ spec:
                           type: string
                           maxLength: 1024
                         percent:
-                          description: Share of the volume that is done. 100 only if all of it is.
+                          description: Percentage of the volume that has been processed. It is 100 only
+                            when the whole volume is done.
                           type: integer
                           format: int64
                           maximum: 100
@@ -1612,7 +1640,7 @@ spec:
                           format: int64
                           minimum: 0
                         bytesProcessed:
-                          description: Bytes of the volume that are done.
+                          description: Bytes of the volume that have been processed.
                           type: integer
                           format: int64
                           minimum: 0
@@ -1622,7 +1650,8 @@ spec:
                           format: int64
                           minimum: 0
                         bytesReused:
-                          description: Bytes that an earlier backup had already stored.
+                          description: Bytes that were deduplicated, because an earlier backup had already
+                            stored them.
                           type: integer
                           format: int64
                           minimum: 0

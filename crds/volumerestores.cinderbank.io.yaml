@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 66f9f89be79507f6
+    cinderbank.io/schema-hash: 338b462963257cf1
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -37,7 +37,7 @@ spec:
       jsonPath: .status.phase
     - name: Reason
       type: string
-      description: Why the object is ready or not, in a word
+      description: Reason of the Ready condition
       jsonPath: .status.conditions[?(@.type=="Ready")].reason
     - name: Progress
       type: string
@@ -53,11 +53,11 @@ spec:
       jsonPath: .spec.target.name
     - name: Verified
       type: string
-      description: 'Result of a drill: True if all bytes are those of the backup'
+      description: 'Result of a drill: True if the data matches the backup'
       jsonPath: .status.conditions[?(@.type=="Verified")].status
     - name: Claim
       type: string
-      description: The claim that gets the new volume
+      description: The PVC that gets the new volume
       jsonPath: .status.persistentVolumeClaim.name
       priority: 1
     - name: Snapshot-Time
@@ -85,7 +85,7 @@ spec:
       priority: 1
     - name: Message
       type: string
-      description: Why the object is ready or not
+      description: Message of the Ready condition
       jsonPath: .status.conditions[?(@.type=="Ready")].message
       priority: 1
     schema:
@@ -100,7 +100,7 @@ spec:
             description: 'cinderbank.io/v1alpha1: group and version of this object.'
             type: string
           kind:
-            description: 'VolumeRestore: what this object is.'
+            description: 'VolumeRestore: the kind of this object.'
             type: string
           metadata:
             type: object
@@ -132,7 +132,7 @@ spec:
                             openstack
                           rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?([.][a-z0-9]([a-z0-9-]*[a-z0-9])?)*$')
                   bank:
-                    description: A backup in a bank, by its id or by criteria. It needs no VolumeBackup.
+                    description: A backup in a bank, by its ID or by criteria. It needs no VolumeBackup.
                     type: object
                     required:
                     - bankRef
@@ -152,29 +152,30 @@ spec:
                                 as openstack
                               rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?([.][a-z0-9]([a-z0-9-]*[a-z0-9])?)*$')
                       backupID:
-                        description: 'Id of the backup: 26 letters and digits, as in status.backupID of
+                        description: 'ID of the backup: 26 letters and digits, as in status.backupID of
                           its VolumeBackup.'
                         type: string
                         maxLength: 26
                         x-kubernetes-validations:
-                        - message: 'must be a backup id: 26 upper-case letters and digits, as in status.backupID
+                        - message: 'must be a backup ID: 26 upper-case letters and digits, as in status.backupID
                             of a VolumeBackup'
                           rule: self.matches(r'^[0-9A-HJKMNP-TV-Z]{26}$')
                       site:
                         description: Site that wrote the backup. Needed only if several sites have a backup
-                          with this id.
+                          with this ID.
                         type: string
                         maxLength: 63
                         x-kubernetes-validations:
                         - message: must be a short name of lower-case letters, digits and -, such as paris-1
                           rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?$')
                       selector:
-                        description: Criteria for the backup, instead of its id. They are evaluated once;
-                          status.resolved shows the result.
+                        description: Selects the newest backup that matches all of these criteria, as
+                          an alternative to backupID. The selector is evaluated once, and status.resolved
+                          shows the result.
                         type: object
                         properties:
                           volumeID:
-                            description: Id of the volume at the site that wrote the backup.
+                            description: ID of the volume at the site that wrote the backup.
                             type: string
                             maxLength: 36
                             x-kubernetes-validations:
@@ -182,9 +183,9 @@ spec:
                                 a name use volumeName
                               rule: self.matches(r'^[0-9a-fA-F]{8}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{12}$')
                           volumeName:
-                            description: Name that the volume had in its newest backup not later than
-                              asOf. The name is followed to a restored volume that has replaced it. If
-                              other volumes match, too, the restore fails.
+                            description: Name that the volume had in its newest backup at or before asOf.
+                              If a restored volume has replaced that volume, the name refers to the replacement.
+                              The restore fails if other volumes also match.
                             type: string
                             maxLength: 255
                             minLength: 1
@@ -204,7 +205,7 @@ spec:
                           tags:
                             description: Tags that the backup must have. It may have others. The tags
                               cinderbank.io/pvc-namespace and cinderbank.io/pvc-name together find every
-                              backup of that claim, also across restores.
+                              backup of that PVC, also across restores.
                             type: object
                             additionalProperties:
                               type: string
@@ -214,14 +215,14 @@ spec:
                             - message: a tag's name must have 1 to 63 characters
                               rule: self.all(key, key.size() >= 1 && key.size() <= 63)
                           asOf:
-                            description: The snapshot must not be later than this, for example 2026-11-22T12:00:00Z.
-                              Defaults to the present time.
+                            description: Selects the newest backup whose snapshot was taken at or before
+                              this time, for example 2026-11-22T12:00:00Z. Defaults to the current time.
                             type: string
                             format: date-time
                           requireVerified:
-                            description: Only select a backup whose index is valid and whose chunks all
-                              exist, which is checked first. By default only backups that a check found
-                              damaged are excluded.
+                            description: If true, a backup is selected only after a check that its index
+                              is valid and all its chunks exist. By default, only backups that are already
+                              known to be damaged are excluded.
                             type: boolean
                         x-kubernetes-validations:
                         - message: set at least one of volumeID, volumeName, backupName and tags
@@ -230,9 +231,9 @@ spec:
                         - message: set volumeID or volumeName, not both
                           rule: '!has(self.volumeID) || !has(self.volumeName)'
                       warnings:
-                        description: 'With backupID: the warnings of the plan that chose this backup.
-                          `cinderbank restore` sets them, and status.resolved repeats them. They change
-                          nothing else.'
+                        description: Warnings of the restore plan that chose backupID. `cinderbank restore`
+                          sets them, and the operator copies them to status.resolved. They have no other
+                          effect.
                         type: array
                         items:
                           description: A warning. It does not stop the restore.
@@ -242,7 +243,7 @@ spec:
                           - message
                           properties:
                             reason:
-                              description: One stable CamelCase word, for example VolumeTypeSubstituted.
+                              description: Stable, machine-readable reason, for example VolumeTypeSubstituted.
                               type: string
                               maxLength: 1024
                             message:
@@ -251,16 +252,17 @@ spec:
                               maxLength: 32768
                         maxItems: 16
                       emptyIfNone:
-                        description: Creates an empty volume if the bank has no backup of the target claim.
-                          It needs a claim that exists, and the mode Reserve. Without it the restore fails
-                          if no backup matches.
+                        description: Creates an empty volume if the bank has no backup of the target PVC
+                          from any site or time. It requires an existing PVC and the mode Reserve. If
+                          unset, the restore fails when no backup matches.
                         type: object
                         required:
                         - bankID
                         properties:
                           bankID:
-                            description: status.bankID of the BackupBank. A wrong bucket or prefix has
-                              no backups either, so no other bank proves it.
+                            description: The expected status.bankID of the BackupBank. It prevents a wrong
+                              bucket or prefix, which has no backups either, from resulting in an empty
+                              volume.
                             type: string
                             maxLength: 64
                             minLength: 1
@@ -272,7 +274,7 @@ spec:
                     - message: emptyIfNone needs a selector
                       rule: '!has(self.emptyIfNone) || has(self.selector)'
                   recoveryPointRef:
-                    description: A RecoveryPoint in this namespace. The catalogue of a BackupBank creates
+                    description: A RecoveryPoint in this namespace. The catalog of a BackupBank creates
                       them.
                     type: object
                     required:
@@ -287,9 +289,9 @@ spec:
                             openstack
                           rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?([.][a-z0-9]([a-z0-9-]*[a-z0-9])?)*$')
                   undoRef:
-                    description: A Completed VolumeRestore in this namespace that has replaced the volume
-                      of the target claim. The claim gets the kept volume back; no backup is read. It
-                      needs the mode Replace.
+                    description: Undoes a rollback. It names a Completed VolumeRestore in this namespace
+                      that replaced the volume of the target PVC. The PVC gets its retained volume back,
+                      and no backup is read. It requires the mode Replace.
                     type: object
                     required:
                     - name
@@ -314,9 +316,9 @@ spec:
                 - cloudName
                 properties:
                   secretName:
-                    description: Name of a Secret in this namespace. Its key clouds.yaml has the credentials,
-                      in the format of all OpenStack clients. For a private certificate authority it also
-                      has the key cacert (PEM).
+                    description: Name of a Secret in this namespace that has the OpenStack credentials
+                      under the key clouds.yaml, in the standard format. For a private certificate authority,
+                      add its certificate (PEM) under the key cacert.
                     type: string
                     maxLength: 253
                     x-kubernetes-validations:
@@ -331,15 +333,17 @@ spec:
                       rule: self.matches(r'^[^ ]+$')
                   nodesCloudName:
                     description: Name of a second entry in the same clouds.yaml, for the project of the
-                      cluster's nodes. Set it if the volumes are in another project and should be used
-                      as devices. The temporary or new volume is then moved there while it is attached.
+                      cluster's nodes. Set it to use the Device transport for volumes in another project.
+                      The temporary or new volume is then transferred to the nodes' project while it is
+                      attached.
                     type: string
                     maxLength: 253
                     x-kubernetes-validations:
                     - message: must be the name of an entry below `clouds:` in clouds.yaml
                       rule: self.matches(r'^[^ ]+$')
               target:
-                description: Properties of the new volume.
+                description: Properties of the new volume. Unset fields default to those of the backed-up
+                  volume.
                 type: object
                 properties:
                   name:
@@ -359,7 +363,8 @@ spec:
                     maxLength: 255
                     minLength: 1
                   availabilityZone:
-                    description: Availability zone at this site, for example nova. Defaults like volumeType.
+                    description: Availability zone at this site, for example nova. The default is chosen
+                      in the same way as for volumeType.
                     type: string
                     maxLength: 255
                     minLength: 1
@@ -385,15 +390,15 @@ spec:
                       backed-up volume.
                     type: boolean
                   persistentVolumeClaim:
-                    description: A PersistentVolumeClaim in this namespace that gets the new volume, through
-                      a PersistentVolume of the Cinder CSI driver. See docs/kubernetes-volumes.md.
+                    description: A PersistentVolumeClaim (PVC) in this namespace that gets the new volume,
+                      through a PersistentVolume of the Cinder CSI driver. See docs/restore-pvc.md.
                     type: object
                     required:
                     - name
                     properties:
                       name:
                         description: Name of the PersistentVolumeClaim in this namespace. It is created
-                          if it does not exist. An existing claim is used if it is not bound yet and its
+                          if it does not exist. An existing PVC is used if it is not bound yet and its
                           fields match.
                         type: string
                         maxLength: 253
@@ -402,17 +407,17 @@ spec:
                             openstack
                           rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?([.][a-z0-9]([a-z0-9-]*[a-z0-9])?)*$')
                       storageClassName:
-                        description: StorageClass of the claim and its PersistentVolume; empty for none.
-                          The class provisions nothing here. Defaults to the class of the existing claim,
-                          then of the backed-up claim, then to none.
+                        description: StorageClass of the PVC and its PersistentVolume, or an empty string
+                          for none. The class is not used to provision the volume. Defaults to the class
+                          of the existing PVC, then to that of the backed-up PVC, then to none.
                         type: string
                         maxLength: 253
                         x-kubernetes-validations:
                         - message: must be the name of a StorageClass, or empty for none
                           rule: self.matches(r'^([a-z0-9]([a-z0-9.-]*[a-z0-9])?)?$')
                       accessModes:
-                        description: Access modes of the claim. Defaults like storageClassName, and finally
-                          to ReadWriteOnce.
+                        description: Access modes of the PVC. Defaults to those of the existing PVC, then
+                          to those of the backed-up PVC, then to ReadWriteOnce.
                         type: array
                         items:
                           type: string
@@ -423,17 +428,17 @@ spec:
                           - ReadWriteOncePod
                         maxItems: 4
                       volumeMode:
-                        description: Filesystem or Block. Defaults like storageClassName, and finally
-                          to Filesystem.
+                        description: 'Volume mode of the PVC: Filesystem or Block. Defaults to that of
+                          the existing PVC, then to that of the backed-up PVC, then to Filesystem.'
                         type: string
                         enum:
                         - Filesystem
                         - Block
                       fsType:
-                        description: 'File system in the volume, for example xfs. The driver mounts the
-                          volume with this type. Defaults to that of the backed-up claim, then to the
-                          driver''s default. If the driver does not recognise the volume''s content, it
-                          formats the volume at the first mount: for raw data set volumeMode to Block.'
+                        description: File system type with which the CSI driver mounts the volume, for
+                          example xfs. Defaults to that of the backed-up PVC, then to the driver's default.
+                          If the driver does not recognize the content of the volume, it formats the volume
+                          at the first mount, so set volumeMode to Block for raw data.
                         type: string
                         enum:
                         - ext2
@@ -442,7 +447,7 @@ spec:
                         - xfs
                         - btrfs
                       reclaimPolicy:
-                        description: 'What happens to the Cinder volume when the claim is deleted: Retain
+                        description: 'What happens to the Cinder volume when the PVC is deleted: Retain
                           keeps it, Delete deletes it. Inherit takes the policy of the replaced volume,
                           else that of the StorageClass, else Retain.'
                         type: string
@@ -452,23 +457,26 @@ spec:
                         - Retain
                         - Inherit
                       mode:
-                        description: Create (the default) creates the claim. Reserve only reserves the
-                          volume for a claim of this name, and waits until one is bound to it. Replace
-                          restores while the claim is in use, then deletes the claim and its Pods, and
-                          creates the claim again; the old volume is kept. See docs/rollback.md.
+                        description: 'How the PVC gets the volume. Create (the default) creates the PVC.
+                          Reserve reserves the volume for a PVC with this name, and waits until one is
+                          bound to it. Replace performs an in-place restore (rollback): it restores while
+                          the PVC is in use, deletes the PVC and its Pods, and recreates the PVC. The
+                          old volume is retained. See docs/rollback.md.'
                         type: string
                         enum:
                         - Create
                         - Reserve
                         - Replace
                       oldVolume:
-                        description: 'With Replace: the PersistentVolume that the claim has now; empty
-                          if it has none. The restore fails if it has another, so a manifest that is applied
-                          again replaces nothing.'
+                        description: The current PersistentVolume of the PVC, or an empty string if it
+                          has none. The mode Replace requires it. The restore fails if the PVC has a different
+                          volume, so applying the same manifest again replaces nothing.
                         type: string
                         maxLength: 253
                       set:
-                        description: 'With Replace: the restores whose claims are swapped together.'
+                        description: Groups VolumeRestores with the mode Replace. Their PVCs switch to
+                          the new volumes in a single restart, after all volumes are restored. If one
+                          restore fails, all of them fail.
                         type: object
                         required:
                         - name
@@ -488,18 +496,18 @@ spec:
                             maximum: 256
                             minimum: 1
                     x-kubernetes-validations:
-                    - message: 'the mode Replace, and no other, needs oldVolume: the column VOLUME of
-                        `kubectl get pvc`'
+                    - message: the mode Replace needs oldVolume, and other modes forbid it; see the VOLUME
+                        column of `kubectl get pvc`
                       rule: (has(self.mode) && self.mode == 'Replace') == has(self.oldVolume)
                     - message: set needs the mode Replace
                       rule: (has(self.mode) && self.mode == 'Replace') || !has(self.set)
               mappings:
-                description: Names to use instead of those of the backed-up volume. spec.target takes
-                  precedence.
+                description: Maps volume types, availability zones and StorageClasses of the original
+                  site to those of this site. spec.target takes precedence.
                 type: object
                 properties:
                   volumeType:
-                    description: 'Old volume type to new one, for example ssd: nvme.'
+                    description: 'Maps original volume types to those of this site, for example ssd: nvme.'
                     type: object
                     additionalProperties:
                       type: string
@@ -510,7 +518,8 @@ spec:
                     - message: a name must have 1 to 255 characters
                       rule: self.all(key, key.size() >= 1 && key.size() <= 255)
                   availabilityZone:
-                    description: 'Old availability zone to new one, for example az1: nova.'
+                    description: 'Maps original availability zones to those of this site, for example
+                      az1: nova.'
                     type: object
                     additionalProperties:
                       type: string
@@ -521,7 +530,8 @@ spec:
                     - message: a name must have 1 to 255 characters
                       rule: self.all(key, key.size() >= 1 && key.size() <= 255)
                   storageClass:
-                    description: 'Old StorageClass of the claim to new one, for example fast: premium.'
+                    description: 'Maps original StorageClasses to those of this cluster, for example fast:
+                      premium.'
                     type: object
                     additionalProperties:
                       type: string
@@ -532,14 +542,15 @@ spec:
                     - message: a name must have 1 to 255 characters
                       rule: self.all(key, key.size() >= 1 && key.size() <= 255)
               dryRun:
-                description: Create nothing. Check everything, write a plan into status.plan, and end
-                  as Completed with the reason DryRun, or as Failed with the reason that the restore would
-                  fail with.
+                description: If true, the operator runs all checks and writes status.plan, but creates
+                  nothing. The object ends as Completed with the reason DryRun, or as Failed with the
+                  reason that the real restore would fail with.
                 type: boolean
               drill:
-                description: 'Run a restore drill: restore into a scratch volume, read it back, compare
-                  it with the backup byte by byte, and delete it. The condition Verified shows the result.
-                  In spec.target only volumeType and availabilityZone may be set. See docs/verification.md.'
+                description: If true, the restore is a drill (restore test). The operator restores into
+                  a scratch volume, compares it with the backup byte by byte, and deletes it. The condition
+                  Verified shows the result. In spec.target, only volumeType and availabilityZone may
+                  be set. See docs/verification.md.
                 type: boolean
               onDelete:
                 description: 'What happens to the restored volume when this object is deleted: Detach
@@ -550,11 +561,11 @@ spec:
                 - Detach
                 - Delete
               transport:
-                description: 'How the volume is written. Device attaches it to a Job. Raw and Qcow2 create
-                  it from a Glance image of that format; Qcow2 has only used data. Glance chooses between
-                  these two. Auto uses Device, unless that is impossible; status.noDevice then says why.
-                  A backup whose content looks like a disk image (other than LUKS) needs Device, or Qcow2
-                  and a back end such as Ceph: docs/transport.md.'
+                description: How the volume is written. Device attaches it to a Job. Raw and Qcow2 create
+                  it from a Glance image of that format, and a Qcow2 image contains only used data. Glance
+                  chooses between Raw and Qcow2. Auto uses Device if possible and otherwise Glance, with
+                  the reason in status.noDevice. A backup whose content looks like a disk image (other
+                  than LUKS) requires Device, or Qcow2 with a storage backend such as Ceph. See docs/transport.md.
                 type: string
                 default: Auto
                 enum:
@@ -564,16 +575,16 @@ spec:
                 - Raw
                 - Qcow2
               salvage:
-                description: 'Restore as much as possible of a damaged backup: missing data is replaced
-                  by zeros, and status.lost lists it. By default the restore of a damaged backup fails,
-                  and no volume is created.'
+                description: If true, a damaged backup is restored as far as possible. Missing data is
+                  replaced by zeros and listed in status.lost. By default the restore of a damaged backup
+                  fails, and no volume is created.
                 type: boolean
               cancel:
-                description: Set to true to stop the run and to clean up; its phase then becomes Canceled.
-                  It cannot be set back to false, and has no effect once the phase is final.
+                description: Set to true to stop the operation and clean up. The phase then becomes Canceled.
+                  The field cannot be set back to false, and has no effect once the phase is final.
                 type: boolean
               timeouts:
-                description: Time limits of the steps.
+                description: Timeouts of the individual steps, for example 90s, 15m or 1h30m.
                 type: object
                 default:
                   snapshot: 10m
@@ -583,7 +594,7 @@ spec:
                   attach: 5m
                 properties:
                   snapshot:
-                    description: For Cinder to take the snapshot.
+                    description: Timeout for Cinder to take the snapshot.
                     type: string
                     default: 10m
                     maxLength: 24
@@ -595,7 +606,7 @@ spec:
                         + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
                         ''))].all(s, s >= 1 && s <= 2592000)
                   clone:
-                    description: For Cinder to create the temporary volume of a backup.
+                    description: Timeout for Cinder to create the temporary volume of a backup.
                     type: string
                     default: 1h
                     maxLength: 24
@@ -607,8 +618,8 @@ spec:
                         + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
                         ''))].all(s, s >= 1 && s <= 2592000)
                   image:
-                    description: For Cinder to copy the volume into the temporary image, or for a restore
-                      out of it.
+                    description: Timeout for Cinder to copy the volume into the temporary Glance image
+                      or, in a restore, out of it.
                     type: string
                     default: 6h
                     maxLength: 24
@@ -632,8 +643,8 @@ spec:
                         + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
                         ''))].all(s, s >= 1 && s <= 2592000)
                   attach:
-                    description: For a Job with a device to start. After that, transport Auto continues
-                      through Glance.
+                    description: Timeout for a Job with an attached device to start. After it, the transport
+                      Auto falls back to Glance.
                     type: string
                     default: 5m
                     maxLength: 24
@@ -645,7 +656,7 @@ spec:
                         + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
                         ''))].all(s, s >= 1 && s <= 2592000)
               retryLimit:
-                description: How often a failed step is repeated before the phase becomes Failed. Outages
+                description: Number of retries of a failed step before the phase becomes Failed. Outages
                   do not count.
                 type: integer
                 format: int64
@@ -718,12 +729,12 @@ spec:
                 format: int64
                 minimum: 0
               phase:
-                description: Phase of the run. A backup goes through Pending, Snapshotting, Cloning, Imaging,
+                description: Current phase. A backup goes through Pending, Snapshotting, Cloning, Imaging,
                   Transferring, Committing and CleaningUp. A restore goes through Pending, Transferring,
-                  CreatingVolume and CleaningUp; a drill also through Imaging and Comparing. With a device
-                  there is no Imaging, and CreatingVolume comes before Transferring. Queued means that
-                  it waits for a free transfer slot. Both end in Completed, Failed or Canceled. After
-                  that the phase only changes to Deleting.
+                  CreatingVolume and CleaningUp, and a drill also through Imaging and Comparing. The Device
+                  transport skips Imaging, and has CreatingVolume before Transferring. Queued means waiting
+                  for a free transfer slot. The final phase is Completed, Failed or Canceled, and can
+                  only change to Deleting.
                 type: string
                 enum:
                 - Pending
@@ -741,11 +752,13 @@ spec:
                 - Failed
                 - Canceled
               conditions:
-                description: Ready (True when Completed), Reconciling (True while the operator works on
-                  it), Stalled (True when someone has to act), Accepted, Banked, CleanedUp.
+                description: Ready is True when the phase is Completed. Reconciling is True while the
+                  operator is working on the object. Stalled is True if manual action is needed. Other
+                  conditions include Accepted, Banked and CleanedUp.
                 type: array
                 items:
-                  description: One statement about the object. `kubectl wait` and GitOps tools read it.
+                  description: A standard Kubernetes condition, which `kubectl wait` and GitOps tools
+                    can read.
                   type: object
                   required:
                   - type
@@ -755,23 +768,24 @@ spec:
                   - lastTransitionTime
                   properties:
                     type:
-                      description: 'What the condition is about: Ready, Reconciling, Stalled and others.'
+                      description: Type of the condition, such as Ready, Reconciling or Stalled.
                       type: string
                       maxLength: 316
                     status:
-                      description: True, False or Unknown.
+                      description: 'Status of the condition: True, False or Unknown.'
                       type: string
                       enum:
                       - 'True'
                       - 'False'
                       - Unknown
                     reason:
-                      description: One stable CamelCase word that says why. A script may compare it.
+                      description: Machine-readable reason in CamelCase. It is stable, so scripts can
+                        rely on it.
                       type: string
                       maxLength: 1024
                       minLength: 1
                     message:
-                      description: An explanation for people, with what to do. The wording may change
+                      description: Human-readable explanation, including what to do. The wording may change
                         in any release.
                       type: string
                       maxLength: 32768
@@ -789,7 +803,8 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               progress:
-                description: How far the transfer is.
+                description: Progress of the transfer. All byte counts except bytesStored refer to uncompressed
+                  volume data.
                 type: object
                 required:
                 - summary
@@ -807,7 +822,8 @@ spec:
                     type: string
                     maxLength: 1024
                   percent:
-                    description: Share of the volume that is done. 100 only if all of it is.
+                    description: Percentage of the volume that has been processed. It is 100 only when
+                      the whole volume is done.
                     type: integer
                     format: int64
                     maximum: 100
@@ -818,7 +834,7 @@ spec:
                     format: int64
                     minimum: 0
                   bytesProcessed:
-                    description: Bytes of the volume that are done.
+                    description: Bytes of the volume that have been processed.
                     type: integer
                     format: int64
                     minimum: 0
@@ -828,7 +844,8 @@ spec:
                     format: int64
                     minimum: 0
                   bytesReused:
-                    description: Bytes that an earlier backup had already stored.
+                    description: Bytes that were deduplicated, because an earlier backup had already stored
+                      them.
                     type: integer
                     format: int64
                     minimum: 0
@@ -850,14 +867,14 @@ spec:
                     format: int64
                     minimum: 0
               backupID:
-                description: 'Id of the backup in the bank: 26 letters and digits that sort by time. For
+                description: 'ID of the backup in the bank: 26 letters and digits that sort by time. For
                   a VolumeBackup it is chosen before anything is created; with the name of the site it
                   identifies the backup at every other site. For a VolumeRestore it is the backup that
                   is restored.'
                 type: string
                 maxLength: 26
                 x-kubernetes-validations:
-                - message: 'must be a backup id: 26 upper-case letters and digits, as in status.backupID
+                - message: 'must be a backup ID: 26 upper-case letters and digits, as in status.backupID
                     of a VolumeBackup'
                   rule: self.matches(r'^[0-9A-HJKMNP-TV-Z]{26}$')
               site:
@@ -868,12 +885,13 @@ spec:
                 - message: must be a short name of lower-case letters, digits and -, such as paris-1
                   rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?$')
               project:
-                description: 'The OpenStack project in which the temporary resources are: its id, region
-                  and Keystone.'
+                description: ID, region and Keystone of the OpenStack project that contains the temporary
+                  resources.
                 type: string
                 maxLength: 1024
               cloud:
-                description: Cloud, project and region, for people. The wording may change in any release.
+                description: Human-readable description of the cloud, project and region. The wording
+                  may change in any release.
                 type: string
                 maxLength: 1024
               nodesProject:
@@ -881,14 +899,14 @@ spec:
                 type: string
                 maxLength: 1024
               source:
-                description: The backed-up volume, as it was at that time.
+                description: Properties of the backed-up volume at the time of the backup.
                 type: object
                 required:
                 - volumeID
                 - sizeGiB
                 properties:
                   volumeID:
-                    description: Id of the volume in Cinder.
+                    description: ID of the volume in Cinder.
                     type: string
                     maxLength: 64
                     pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
@@ -927,25 +945,26 @@ spec:
                     - provider
                     properties:
                       provider:
-                        description: For example luks.
+                        description: Encryption provider, for example luks.
                         type: string
                         maxLength: 1024
                       cipher:
-                        description: For example aes-xts-plain64.
+                        description: Cipher, for example aes-xts-plain64.
                         type: string
                         maxLength: 1024
                       keySizeBits:
-                        description: For example 256.
+                        description: Key size in bits, for example 256.
                         type: integer
                         format: int64
                         maximum: 1048576
                         minimum: 0
                       controlLocation:
-                        description: 'Where the volume is decrypted. front-end: on the server''s host.'
+                        description: Where the volume is decrypted. The value front-end means on the compute
+                          host.
                         type: string
                         maxLength: 1024
                       keyID:
-                        description: Id of the key in the key manager of the volume's own site.
+                        description: ID of the key in the key manager of the volume's own site.
                         type: string
                         maxLength: 64
                         pattern: ^[A-Za-z0-9-]*$
@@ -954,7 +973,7 @@ spec:
                     type: string
                     maxLength: 1024
                   snapshotID:
-                    description: Id of the snapshot that the volume was created from, if any.
+                    description: ID of the snapshot that the volume was created from, if any.
                     type: string
                     maxLength: 64
                     pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
@@ -978,7 +997,7 @@ spec:
                       maxLength: 65536
                     maxProperties: 1024
                   serverIDs:
-                    description: Ids of the servers that the volume was attached to.
+                    description: IDs of the servers that the volume was attached to.
                     type: array
                     items:
                       type: string
@@ -986,8 +1005,8 @@ spec:
                       pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
                     maxItems: 4096
               persistentVolumeClaim:
-                description: 'The PersistentVolumeClaim and its PersistentVolume. For a backup: the claim
-                  that has the source. For a restore: the claim that gets the new volume.'
+                description: The PersistentVolumeClaim (PVC) and its PersistentVolume. In a backup, this
+                  is the PVC of the source volume. In a restore, it is the PVC that gets the new volume.
                 type: object
                 required:
                 - name
@@ -1008,14 +1027,14 @@ spec:
                     - message: must be the name of a Kubernetes object in this namespace, such as openstack
                       rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?([.][a-z0-9]([a-z0-9-]*[a-z0-9])?)*$')
                   storageClassName:
-                    description: Its StorageClass; empty for none.
+                    description: StorageClass of the PVC. Empty if it has none.
                     type: string
                     maxLength: 253
                     x-kubernetes-validations:
                     - message: must be the name of a StorageClass, or empty for none
                       rule: self.matches(r'^([a-z0-9]([a-z0-9.-]*[a-z0-9])?)?$')
                   accessModes:
-                    description: Its access modes.
+                    description: Access modes of the PVC.
                     type: array
                     items:
                       type: string
@@ -1026,31 +1045,31 @@ spec:
                       - ReadWriteOncePod
                     maxItems: 4
                   volumeMode:
-                    description: Filesystem or Block.
+                    description: 'Volume mode of the PVC: Filesystem or Block.'
                     type: string
                     default: Filesystem
                     enum:
                     - Filesystem
                     - Block
                   fsType:
-                    description: File system that the PersistentVolume names, if any. `unknown` if the
-                      operator may not read it.
+                    description: File system type of the PersistentVolume, if any. It is `unknown` if
+                      the operator may not read the PersistentVolume.
                     type: string
                     maxLength: 32
                   metadata:
                     description: The labels and annotations that a backup stores, or that a restore gives
-                      to a claim that it creates.
+                      to a PVC that it creates.
                     type: object
                     properties:
                       labels:
-                        description: The labels of the claim, without those that belong to its cluster.
+                        description: Labels of the PVC, except for cluster-specific ones.
                         type: object
                         additionalProperties:
                           type: string
                           maxLength: 65536
                         maxProperties: 1024
                       annotations:
-                        description: The annotations.
+                        description: Annotations of the PVC, except for cluster-specific ones.
                         type: object
                         additionalProperties:
                           type: string
@@ -1064,12 +1083,12 @@ spec:
                           maxLength: 317
                         maxItems: 16
                   creator:
-                    description: 'Only in a restore: what created the backed-up PVC. See docs/databases.md.'
+                    description: What created the backed-up PVC. Set only in a restore. See docs/databases.md.
                     type: object
                     properties:
                       kind:
-                        description: Manifest (a StatefulSet or a deployment tool), Controller, Pod (an
-                          ephemeral volume) or Unknown.
+                        description: 'Kind of creator: Manifest (a StatefulSet or a deployment tool),
+                          Controller, Pod (for an ephemeral volume) or Unknown.'
                         type: string
                         default: Unknown
                         enum:
@@ -1078,7 +1097,7 @@ spec:
                         - Controller
                         - Unknown
                       evidence:
-                        description: The owner, field manager or label that shows it.
+                        description: The owner reference, field manager or label that identifies the creator.
                         type: string
                         maxLength: 512
                       guessed:
@@ -1104,8 +1123,8 @@ spec:
                 type: string
                 maxLength: 64
               transport:
-                description: 'Device, or the image format in which the data goes through Glance: as in
-                  spec.transport, or as Auto chose.'
+                description: 'The transport in use: Device, or the image format in which the data passes
+                  through Glance.'
                 type: string
                 enum:
                 - Device
@@ -1113,14 +1132,14 @@ spec:
                 - Qcow2
                 - Vdi
               noDevice:
-                description: Why the volume is not used as a device, although spec.transport allows that.
+                description: Why the Device transport is not used, although spec.transport allows it.
                 type: object
                 required:
                 - reason
                 - message
                 properties:
                   reason:
-                    description: One stable CamelCase word, for example DriverMissing.
+                    description: Stable, machine-readable reason, for example DriverMissing.
                     type: string
                     maxLength: 1024
                   message:
@@ -1128,20 +1147,21 @@ spec:
                     type: string
                     maxLength: 32768
               transportReason:
-                description: Why this transport was chosen, in one stable CamelCase word, for example
-                  MostlyEmpty.
+                description: Why this transport was chosen, as a stable, machine-readable reason, for
+                  example MostlyEmpty.
                 type: string
                 maxLength: 64
               startTime:
-                description: When the work began.
+                description: When the backup or restore started.
                 type: string
                 format: date-time
               completionTime:
-                description: When the run ended as Completed, Failed or Canceled.
+                description: When the phase became Completed, Failed or Canceled.
                 type: string
                 format: date-time
               outcome:
-                description: How the run ends.
+                description: Result of the backup or restore. It is decided once, before the cleanup of
+                  temporary resources has finished.
                 type: object
                 required:
                 - phase
@@ -1150,18 +1170,18 @@ spec:
                 - time
                 properties:
                   phase:
-                    description: Completed, Failed or Canceled.
+                    description: 'The final phase: Completed, Failed or Canceled.'
                     type: string
                     enum:
                     - Completed
                     - Failed
                     - Canceled
                   reason:
-                    description: One stable CamelCase word that says why.
+                    description: Stable, machine-readable reason in CamelCase.
                     type: string
                     maxLength: 1024
                   message:
-                    description: An explanation for people.
+                    description: Human-readable explanation.
                     type: string
                     maxLength: 32768
                   time:
@@ -1181,7 +1201,7 @@ spec:
                 - retryable
                 properties:
                   reason:
-                    description: One stable CamelCase word, for example QuotaExceeded.
+                    description: Stable, machine-readable reason, for example QuotaExceeded.
                     type: string
                     maxLength: 1024
                   message:
@@ -1189,7 +1209,8 @@ spec:
                     type: string
                     maxLength: 32768
                   requestID:
-                    description: OpenStack's request id (req-...), which the logs of the cloud contain.
+                    description: OpenStack request ID (req-...), for finding the request in the logs of
+                      the cloud.
                     type: string
                     maxLength: 1024
                   time:
@@ -1197,11 +1218,11 @@ spec:
                     type: string
                     format: date-time
                   retryable:
-                    description: True if the operator retries by itself.
+                    description: True if the operator retries automatically.
                     type: boolean
               failures:
-                description: Number of failures in a row. The operator waits longer after each of them.
-                  spec.retryLimit does not limit these, but the tries in intents.
+                description: Number of consecutive failures. The operator backs off longer after each
+                  one. spec.retryLimit applies to the tries in status.intents, not to this number.
                 type: integer
                 format: int64
                 minimum: 0
@@ -1210,16 +1231,19 @@ spec:
                 type: string
                 format: date-time
               delay:
-                description: What has held the run up since its last progress, and for how long.
+                description: What has delayed the backup or restore since it last made progress, and for
+                  how long.
                 type: object
                 required:
                 - state
                 - time
                 properties:
                   state:
-                    description: 'Unobserved: cloud, bank or cluster cannot be read. Failing: a step or
-                      a transfer fails. Waiting: for a Pod, a claim or a resource. Queued: others come
-                      first. Working: the cause is gone, but the run is no further than before.'
+                    description: Kind of delay. Unobserved means that the cloud, bank or cluster cannot
+                      be read. Failing means that a step or transfer is failing. Waiting means that a
+                      Pod, PVC or other resource is not ready. Queued means that other operations are
+                      ahead in the queue. Working means that the cause is resolved, but there is no new
+                      progress yet.
                     type: string
                     enum:
                     - Unobserved
@@ -1228,39 +1252,40 @@ spec:
                     - Queued
                     - Working
                   reason:
-                    description: The latest cause in one stable CamelCase word, for example PodNotStarted.
+                    description: The latest cause as a stable, machine-readable reason, for example PodNotStarted.
                     type: string
                     maxLength: 1024
                   message:
-                    description: The latest cause, for people.
+                    description: Human-readable explanation of the latest cause.
                     type: string
                     maxLength: 32768
                   time:
-                    description: The seconds are counted up to this time.
+                    description: The time up to which the durations of this delay are counted.
                     type: string
                     format: date-time
                   needsPerson:
-                    description: True if the cause stays until someone corrects it.
+                    description: True if manual action is needed to resolve the cause.
                     type: boolean
                   heldSeconds:
-                    description: How long the run was held up, by all causes together.
+                    description: Total delay in seconds, from all causes.
                     type: integer
                     format: int64
                     minimum: 0
                   pausedSeconds:
-                    description: How long it has been Working, or Queued at the same position.
+                    description: Seconds spent in the state Working, or in the state Queued at the same
+                      queue position.
                     type: integer
                     format: int64
                     minimum: 0
                   workedSeconds:
-                    description: How long it had worked before. The more work would be lost, the longer
-                      the run waits.
+                    description: Seconds of work before the delay. The more work would be lost, the longer
+                      the operator waits before it gives up.
                     type: integer
                     format: int64
                     minimum: 0
               furthestBytes:
-                description: The most bytes that any attempt of the present transfer has processed. Only
-                  more than this counts as progress.
+                description: Highest number of bytes that any attempt of the current transfer has processed.
+                  A new attempt counts as progress only after it exceeds this number.
                 type: integer
                 format: int64
                 minimum: 0
@@ -1271,7 +1296,7 @@ spec:
                 minimum: 0
               temporaries:
                 description: Temporary resources that currently exist because of this object. Empty after
-                  the clean-up.
+                  the cleanup.
                 type: array
                 items:
                   description: A temporary resource that currently exists because of this object.
@@ -1281,11 +1306,11 @@ spec:
                   - id
                   properties:
                     kind:
-                      description: snapshot, volume, image, persistentvolume or persistentvolumeclaim.
+                      description: 'Kind of resource: snapshot, volume, image, persistentvolume or persistentvolumeclaim.'
                       type: string
                       maxLength: 1024
                     id:
-                      description: Its id in Cinder or Glance, or its uid in Kubernetes.
+                      description: ID of the resource in Cinder or Glance, or its UID in Kubernetes.
                       type: string
                       maxLength: 64
                       pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
@@ -1295,11 +1320,11 @@ spec:
                       maxLength: 1024
                 maxItems: 64
               intents:
-                description: Actions that the operator has begun. For its own use.
+                description: For internal use. Actions that the operator has started.
                 type: array
                 items:
-                  description: An action that the operator began. After a lost answer it uses this to
-                    find the result.
+                  description: An action that the operator started. If the response is lost, the operator
+                    uses this record to find the result.
                   type: object
                   required:
                   - step
@@ -1314,14 +1339,14 @@ spec:
                       type: string
                       format: date-time
                     tries:
-                      description: How often the action was started because its earlier result failed
-                        or disappeared. Tries before a change of transport do not count.
+                      description: Number of attempts. An action is repeated if its result failed or disappeared.
+                        Attempts before a change of transport do not count.
                       type: integer
                       format: int64
                       default: 1
                       minimum: 0
                     resourceID:
-                      description: Id of the result, if it is known.
+                      description: ID of the result, if it is known.
                       type: string
                       maxLength: 64
                       pattern: ^[A-Za-z0-9._-]*$
@@ -1330,22 +1355,23 @@ spec:
                       type: boolean
                 maxItems: 32
               volumeID:
-                description: Id of the new volume in Cinder. Use the volume only once the phase is Completed.
+                description: ID of the new volume in Cinder. Use the volume only once the phase is Completed.
                 type: string
                 maxLength: 64
                 pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
               imageProven:
-                description: Id of the temporary image that was verified to contain the backup's data.
+                description: ID of the temporary image that was verified to contain the backup's data.
                 type: string
                 maxLength: 64
                 pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
               requiredEncryption:
-                description: How the new volume must be encrypted, if the backup has the plain text of
+                description: How the new volume must be encrypted, if the backup has the plaintext of
                   an encrypted volume.
                 type: string
                 maxLength: 1024
               lost:
-                description: Data that is missing in the bank and was replaced by zeros. Only with spec.salvage.
+                description: Ranges that are missing from the bank and were replaced by zeros. Set only
+                  with spec.salvage.
                 type: object
                 required:
                 - count
@@ -1357,7 +1383,7 @@ spec:
                     format: int64
                     minimum: 1
                   bytes:
-                    description: Bytes in all ranges.
+                    description: Total size of the ranges in bytes.
                     type: integer
                     format: int64
                     minimum: 0
@@ -1387,11 +1413,11 @@ spec:
                 - reason
                 properties:
                   backupID:
-                    description: Id of the backup.
+                    description: ID of the backup.
                     type: string
                     maxLength: 26
                     x-kubernetes-validations:
-                    - message: 'must be a backup id: 26 upper-case letters and digits, as in status.backupID
+                    - message: 'must be a backup ID: 26 upper-case letters and digits, as in status.backupID
                         of a VolumeBackup'
                       rule: self.matches(r'^[0-9A-HJKMNP-TV-Z]{26}$')
                   bank:
@@ -1413,16 +1439,17 @@ spec:
                     type: string
                     format: date-time
                   reason:
-                    description: NewestThatFits if a selector was used, otherwise Named.
+                    description: 'How the backup was chosen: NewestThatFits if a selector was used, and
+                      otherwise Named.'
                     type: string
                     maxLength: 1024
                   message:
-                    description: What was searched.
+                    description: Human-readable description of the search.
                     type: string
                     maxLength: 32768
                   warnings:
-                    description: Newer backups that were passed over, each with its reason, and other
-                      volumes that may have been meant.
+                    description: Warnings about newer backups that were skipped, and about other volumes
+                      that you may have meant.
                     type: array
                     items:
                       description: A warning. It does not stop the restore.
@@ -1432,7 +1459,7 @@ spec:
                       - message
                       properties:
                         reason:
-                          description: One stable CamelCase word, for example VolumeTypeSubstituted.
+                          description: Stable, machine-readable reason, for example VolumeTypeSubstituted.
                           type: string
                           maxLength: 1024
                         message:
@@ -1452,8 +1479,9 @@ spec:
                     type: string
                     maxLength: 1024
                   volumeTypeWhy:
-                    description: Why this type. Requested in spec.target, Mapped by spec.mappings, SameName
-                      as before, what the Claim needs, or the cloud's Default.
+                    description: Why this volume type was chosen. The value is Requested (set in spec.target),
+                      Mapped (by spec.mappings), SameName (as for the backed-up volume), Claim (required
+                      by the PVC) or Default (chosen by the cloud).
                     type: string
                     enum:
                     - Requested
@@ -1466,8 +1494,9 @@ spec:
                     type: string
                     maxLength: 1024
                   availabilityZoneWhy:
-                    description: Why this zone. Requested in spec.target, Mapped by spec.mappings, SameName
-                      as before, what the Claim needs, or the cloud's Default.
+                    description: Why this availability zone was chosen. The value is Requested (set in
+                      spec.target), Mapped (by spec.mappings), SameName (as for the backed-up volume),
+                      Claim (required by the PVC) or Default (chosen by the cloud).
                     type: string
                     enum:
                     - Requested
@@ -1486,7 +1515,7 @@ spec:
                       - message
                       properties:
                         reason:
-                          description: One stable CamelCase word, for example VolumeTypeSubstituted.
+                          description: Stable, machine-readable reason, for example VolumeTypeSubstituted.
                           type: string
                           maxLength: 1024
                         message:
@@ -1495,7 +1524,7 @@ spec:
                           maxLength: 32768
                     maxItems: 16
               plan:
-                description: What a restore would do. Only with spec.dryRun.
+                description: What the restore would do. Set only with spec.dryRun.
                 type: object
                 required:
                 - sizeGiB
@@ -1508,8 +1537,8 @@ spec:
                     format: int64
                     minimum: 0
                   bytesToMove:
-                    description: 'Bytes to transfer from the bank: only used data, or everything with
-                      Raw.'
+                    description: Bytes to transfer from the bank. This is only the used data, or the whole
+                      volume with the transport Raw.
                     type: integer
                     format: int64
                     minimum: 0
@@ -1518,17 +1547,18 @@ spec:
                     type: object
                     properties:
                       volumes:
-                        description: Number of volumes.
+                        description: Number of volumes that the project can still create.
                         type: integer
                         format: int64
                         minimum: 0
                       volumeGiB:
-                        description: GiB of volumes.
+                        description: Remaining volume capacity in GiB.
                         type: integer
                         format: int64
                         minimum: 0
                   chunks:
-                    description: Whether the data of the backup exists.
+                    description: Result of checking that the chunks of the backup exist. Their data is
+                      not read.
                     type: object
                     required:
                     - total
@@ -1565,7 +1595,7 @@ spec:
                       - message
                       properties:
                         reason:
-                          description: One stable CamelCase word, for example VolumeTypeSubstituted.
+                          description: Stable, machine-readable reason, for example VolumeTypeSubstituted.
                           type: string
                           maxLength: 1024
                         message:
@@ -1583,11 +1613,11 @@ spec:
                     type: string
                     maxLength: 26
                     x-kubernetes-validations:
-                    - message: 'must be a backup id: 26 upper-case letters and digits, as in status.backupID
+                    - message: 'must be a backup ID: 26 upper-case letters and digits, as in status.backupID
                         of a VolumeBackup'
                       rule: self.matches(r'^[0-9A-HJKMNP-TV-Z]{26}$')
                   transport:
-                    description: 'Deprecated: use status.transport. Unset with a device.'
+                    description: 'Deprecated: use status.transport. Unset with the Device transport.'
                     type: string
                     enum:
                     - Raw
@@ -1614,7 +1644,7 @@ spec:
                     format: int64
                     minimum: 1
                   bytes:
-                    description: Bytes in all ranges.
+                    description: Total size of the ranges in bytes.
                     type: integer
                     format: int64
                     minimum: 0
@@ -1627,7 +1657,7 @@ spec:
                       pattern: ^[0-9]{1,19}-[0-9]{1,19}$
                     maxItems: 100
               swap:
-                description: How far the claim is on its way to the new volume. Only with the modes Reserve
+                description: Progress of binding the PVC to the new volume. Set only with the modes Reserve
                   and Replace.
                 type: object
                 required:
@@ -1635,9 +1665,10 @@ spec:
                 - time
                 properties:
                   stage:
-                    description: 'Reserved: the new volume is whole, and waits for the claim. Only with
-                      the mode Replace follow Committed (so are all of the set, and the checks have passed),
-                      Closed (no new Pod can use the old claim) and Stopped (none uses it).'
+                    description: Current stage. Reserved means that the new volume is fully restored and
+                      waits for the PVC. The other stages occur only with the mode Replace. Committed
+                      means that all volumes of the set are restored and the checks have passed. Closed
+                      means that no new Pod can use the old PVC. Stopped means that no Pod uses it.
                     type: string
                     enum:
                     - Reserved
@@ -1649,26 +1680,26 @@ spec:
                     type: string
                     format: date-time
                   oldVolume:
-                    description: The PersistentVolume that the claim had. It is kept, with the reclaim
+                    description: The previous PersistentVolume of the PVC. It is kept with the reclaim
                       policy Retain.
                     type: string
                     maxLength: 253
                   oldVolumeID:
-                    description: Id of its volume in Cinder.
+                    description: Cinder ID of the previous volume.
                     type: string
                     maxLength: 64
                   claimUID:
-                    description: Uid of the old claim.
+                    description: UID of the old PVC.
                     type: string
                     maxLength: 64
                   claimFields:
-                    description: Owners, size and data source of the old claim, as JSON. The new claim
-                      gets them.
+                    description: Owners, size and data source of the old PVC, as JSON. The new PVC gets
+                      them.
                     type: string
                     maxLength: 8192
                   statefulSet:
-                    description: The StatefulSet whose Pod used the old claim, until it was told that
-                      the new claim is bound.
+                    description: The StatefulSet whose Pod used the old PVC. It is cleared once the StatefulSet
+                      has been notified that the new PVC is bound.
                     type: string
                     maxLength: 253
                   restartsPods:
@@ -1676,10 +1707,11 @@ spec:
                       it again.
                     type: boolean
                   decision:
-                    description: 'Bound: the PVC has the new volume, and waits for its set. Confirmed:
-                      the set keeps its new volumes, and cannot be canceled. Withdrawing and Withdrawn:
-                      the set makes sure that no Pod has started on a new volume. Reverting: none has,
-                      and the PVC gets its old volume back.'
+                    description: Whether the rollback is kept or reverted. Bound means that the PVC has
+                      the new volume and waits for the rest of its set. Confirmed means that the set keeps
+                      its new volumes and cannot be canceled. In Withdrawing and Withdrawn, the operator
+                      makes sure that no Pod has started on a new volume. Reverting means that no Pod
+                      has, and the PVC gets its old volume back.
                     type: string
                     enum:
                     - Bound
@@ -1688,26 +1720,26 @@ spec:
                     - Withdrawn
                     - Reverting
                   cause:
-                    description: Why the swap began to withdraw.
+                    description: Why the operator began to revert the rollback.
                     type: string
                     maxLength: 1500
                   lastProgressTime:
-                    description: When the swap last made progress.
+                    description: When the replacement of the volume last made progress.
                     type: string
                     format: date-time
               sizeGiB:
-                description: Size of the new volume in GiB, if its claim needs more than spec.target.sizeGiB
-                  or the backup give.
+                description: Size of the new volume in GiB, if its PVC requires more than spec.target.sizeGiB
+                  or the size of the backup.
                 type: integer
                 format: int64
                 minimum: 0
               empty:
-                description: True if the bank has no backup of the claim, so that it gets an empty volume,
-                  as emptyIfNone asks.
+                description: True if the PVC gets an empty volume, because emptyIfNone is set and the
+                  bank has no backup of it.
                 type: boolean
               drill:
                 description: 'Deprecated: use status.transport, status.different and condition Verified.
-                  Unset with a device.'
+                  Unset with the Device transport.'
                 type: object
                 required:
                 - transport
@@ -1720,14 +1752,14 @@ spec:
                     - Qcow2
                     - Vdi
                   transportReason:
-                    description: Why this format was chosen, if it is that of status.transport.
+                    description: Why this format was chosen, if it is the same as status.transport.
                     type: string
                     maxLength: 128
                   compared:
                     description: True if the whole volume was compared.
                     type: boolean
                   different:
-                    description: Where it differs from the backup.
+                    description: The ranges in which the volume differs from the backup.
                     type: object
                     required:
                     - count
@@ -1740,7 +1772,7 @@ spec:
                         format: int64
                         minimum: 1
                       differentBytes:
-                        description: Bytes in all ranges.
+                        description: Total size of the ranges in bytes.
                         type: integer
                         format: int64
                         minimum: 0
@@ -1755,12 +1787,12 @@ spec:
                           - lastByte
                           properties:
                             firstByte:
-                              description: Its first byte, counted from 0.
+                              description: Offset of the first byte, counted from 0.
                               type: integer
                               format: int64
                               minimum: 0
                             lastByte:
-                              description: Its last byte.
+                              description: Offset of the last byte.
                               type: integer
                               format: int64
                               minimum: 0

@@ -21,7 +21,7 @@ metadata:
 automountServiceAccountToken: false  # the Pod asks for it; nothing else that runs as this account gets one
 ---
 # Source: cinderbank/templates/running.yaml
-# The operator writes here how many backups and restores are not finished.
+# The operator records the number of unfinished backups and restores here.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -32,7 +32,7 @@ metadata:
     app.kubernetes.io/part-of: cinderbank
 ---
 # Source: cinderbank/templates/rights.yaml
-# What the operator may do in the namespaces that it serves, and why.
+# The RBAC permissions of the operator in the namespaces that it serves.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -41,34 +41,34 @@ metadata:
     app.kubernetes.io/name: cinderbank
     app.kubernetes.io/part-of: cinderbank
 rules:
-- apiGroups: ["cinderbank.io"]  # read what is asked
+- apiGroups: ["cinderbank.io"]  # watch the custom resources
   resources: ["volumebackups", "volumerestores", "backupbanks", "bankchecks", "volumebackuppolicies"]
   verbs: ["get", "list", "watch"]
 - apiGroups: ["cinderbank.io"]  # our finalizer; cancel and deletionPolicy of the backups that a policy has made
   resources: ["volumebackups", "volumerestores", "volumebackuppolicies"]
   verbs: ["patch"]
-- apiGroups: ["cinderbank.io"]  # what policies and banks make (backups, drills, checks) and delete again
+- apiGroups: ["cinderbank.io"]  # create and delete the backups, drills and checks of policies and banks
   resources: ["volumebackups", "volumerestores", "bankchecks"]
   verbs: ["create", "delete"]
-- apiGroups: ["cinderbank.io"]  # tell how it goes
+- apiGroups: ["cinderbank.io"]  # report the status
   resources: ["volumebackups/status", "volumerestores/status", "backupbanks/status", "bankchecks/status", "volumebackuppolicies/status"]
   verbs: ["patch"]
-- apiGroups: ["cinderbank.io"]  # mirrors of what a bank holds, made and removed by the operator alone
+- apiGroups: ["cinderbank.io"]  # maintain the catalog of each bank
   resources: ["recoverypoints"]
   verbs: ["get", "list", "create", "delete"]
 - apiGroups: ["cinderbank.io"]
   resources: ["recoverypoints/status"]
   verbs: ["patch"]
-- apiGroups: [""]  # by the name that an object of the same namespace says; never list, never watch
+- apiGroups: [""]  # read Secrets that an object in the same namespace refers to; no list or watch
   resources: ["secrets"]
   verbs: ["get"]
-- apiGroups: [""]  # claims that a spec names or a policy selects; PersistentVolumes: persistent-volumes.yaml
+- apiGroups: [""]  # PVCs that a spec names or a policy selects; PersistentVolumes: persistent-volumes.yaml
   resources: ["persistentvolumeclaims"]
   verbs: ["get", "list", "create", "delete"]
-- apiGroups: [""]  # a namespace that is being torn down never takes bank data along
+- apiGroups: [""]  # detect the deletion of a namespace, which must not delete backups
   resources: ["namespaces"]
   verbs: ["get"]
-- apiGroups: ["apiextensions.k8s.io"]  # nor does a CRD (a RoleBinding cannot grant this: discovery tells)
+- apiGroups: ["apiextensions.k8s.io"]  # the same for a CRD (with only a RoleBinding, API discovery is used instead)
   resources: ["customresourcedefinitions"]
   resourceNames: ["volumebackups.cinderbank.io", "volumerestores.cinderbank.io"]
   verbs: ["get"]
@@ -77,8 +77,8 @@ rules:
   verbs: ["create"]
 ---
 # Source: cinderbank/templates/users.yaml
-# Whoever may view or edit a namespace may do so with our kinds: these aggregate into the cluster's
-# own roles view, edit and admin. Nobody but the operator writes status.
+# Roles for users. They aggregate into the built-in roles view, edit and admin, so anyone who may view or edit a
+# namespace has the same access to its cinderbank resources. Only the operator writes the status.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -108,7 +108,7 @@ rules:
 - apiGroups: ["cinderbank.io"]
   resources: ["volumebackups", "volumerestores", "backupbanks", "bankchecks", "volumebackuppolicies"]
   verbs: ["create", "update", "patch", "delete", "deletecollection"]
-- apiGroups: ["cinderbank.io"]  # what the operator mirrors is nobody's to write; deleted, it comes back
+- apiGroups: ["cinderbank.io"]  # only the operator writes RecoveryPoints, and it recreates deleted ones
   resources: ["recoverypoints"]
   verbs: ["delete", "deletecollection"]
 ---
@@ -130,7 +130,7 @@ subjects:
   namespace: cinderbank-system
 ---
 # Source: cinderbank/templates/jobs.yaml
-# What the operator makes in its own namespace and in no other: Jobs with what belongs to them, and notes.
+# Permissions in the operator's own namespace, for Jobs, their related objects, and bookkeeping.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -150,12 +150,12 @@ rules:
 - apiGroups: [""]  # delete: a Pod whose node is lost
   resources: ["pods"]
   verbs: ["list", "delete"]
-- apiGroups: [""]  # how far a job is
+- apiGroups: [""]  # read the progress of a Job
   resources: ["pods/log"]
   verbs: ["get"]
-- apiGroups: [""]  # what a job is to do, with its credentials; it goes with the Job
+- apiGroups: [""]  # the task and credentials of a Job; deleted with the Job
   resources: ["secrets"]
-  verbs: ["get", "create", "patch"]  # patch: S3 keys that are renewed while it runs
+  verbs: ["get", "create", "patch"]  # patch: S3 credentials that are renewed while it runs
 - apiGroups: [""]  # what deleted namespaces have left in a cloud
   resources: ["configmaps"]
   verbs: ["list", "create", "delete"]
@@ -168,7 +168,7 @@ rules:
   verbs: ["create", "list"]
 ---
 # Source: cinderbank/templates/replicas.yaml
-# Only the operator that holds the Lease `cinderbank-operator` works, also while an update replaces a single one.
+# Leader election. Only the holder of the Lease `cinderbank-operator` is active, even during a rolling update.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -178,7 +178,7 @@ metadata:
     app.kubernetes.io/name: cinderbank
     app.kubernetes.io/part-of: cinderbank
 rules:
-- apiGroups: ["coordination.k8s.io"]  # a right to create cannot be limited to a name
+- apiGroups: ["coordination.k8s.io"]  # the create verb cannot be limited to a name
   resources: ["leases"]
   verbs: ["create"]
 - apiGroups: ["coordination.k8s.io"]
@@ -251,7 +251,7 @@ metadata:
     app.kubernetes.io/name: cinderbank
     app.kubernetes.io/part-of: cinderbank
 spec:
-  # One works, the others stand by (replicas.yaml). So an update starts the new Pod first.
+  # Only the leader is active (replicas.yaml), so an update can start the new Pod first.
   replicas: 1
   strategy:
     type: RollingUpdate
@@ -325,7 +325,7 @@ spec:
             memory: 384Mi
 ---
 # Source: cinderbank/templates/jobs.yaml
-# What the operator makes the Pods of its Jobs from; it adds arguments and the job's Secret.
+# The template for the Pods of Jobs. The operator adds the arguments and the Job's Secret.
 apiVersion: v1
 kind: PodTemplate
 metadata:
@@ -395,7 +395,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 56b43d2ddae3acfd
+    cinderbank.io/schema-hash: bf2da637270faa9a
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -424,11 +424,11 @@ spec:
       jsonPath: .status.conditions[?(@.type=="Ready")].status
     - name: Reason
       type: string
-      description: Why the object is ready or not, in a word
+      description: Reason of the Ready condition
       jsonPath: .status.conditions[?(@.type=="Ready")].reason
     - name: Site
       type: string
-      description: Site that writes with this object
+      description: Name of this site
       jsonPath: .spec.site
     - name: Bucket
       type: string
@@ -460,12 +460,12 @@ spec:
       jsonPath: .metadata.creationTimestamp
     - name: Endpoint
       type: string
-      description: The S3 store
+      description: URL of the S3 endpoint
       jsonPath: .spec.s3.endpoint
       priority: 1
     - name: Prefix
       type: string
-      description: Folder in the bucket
+      description: Key prefix in the bucket
       jsonPath: .spec.s3.prefix
       priority: 1
     - name: Own
@@ -490,23 +490,23 @@ spec:
       priority: 1
     - name: At
       type: string
-      description: It shows the bank as it was then, read-only
+      description: Time of the read-only point-in-time view
       jsonPath: .spec.at
       priority: 1
     - name: Bank-ID
       type: string
-      description: Id of the bank
+      description: ID of the bank
       jsonPath: .status.bankID
       priority: 1
     - name: Message
       type: string
-      description: Why the object is ready or not
+      description: Message of the Ready condition
       jsonPath: .status.conditions[?(@.type=="Ready")].message
       priority: 1
     schema:
       openAPIV3Schema:
-        description: 'BackupBank is a place where backups are stored: a bucket of an S3 store, or a folder
-          in it. Deleting the object deletes nothing in the bucket.'
+        description: BackupBank is a backup repository in an S3 bucket, or under a prefix of one. Deleting
+          the object does not delete any data in the bucket.
         type: object
         required:
         - spec
@@ -515,12 +515,13 @@ spec:
             description: 'cinderbank.io/v1alpha1: group and version of this object.'
             type: string
           kind:
-            description: 'BackupBank: what this object is.'
+            description: 'BackupBank: the kind of this object.'
             type: string
           metadata:
             type: object
           spec:
-            description: The bucket, and the site that writes to it with this object.
+            description: Location and settings of the bank, and the name under which this site writes
+              to it.
             type: object
             required:
             - s3
@@ -534,7 +535,7 @@ spec:
                 - bucket
                 properties:
                   endpoint:
-                    description: URL of the S3 store without the bucket, for example https://s3.example.org:9000.
+                    description: URL of the S3 endpoint without the bucket, for example https://s3.example.org:9000.
                     type: string
                     maxLength: 512
                     x-kubernetes-validations:
@@ -549,7 +550,7 @@ spec:
                         tenant:bucket)'
                       rule: self.matches(r'^[A-Za-z0-9._:-]+$')
                   prefix:
-                    description: Folder in the bucket for this bank, for example backups/team-a. Cannot
+                    description: Key prefix of this bank in the bucket, for example backups/team-a. Cannot
                       be changed.
                     type: string
                     maxLength: 256
@@ -558,7 +559,8 @@ spec:
                         a part
                       rule: self.matches(r'^/?([^./\x00-\x1f\x7f][^/\x00-\x1f\x7f]*|\.[^./\x00-\x1f\x7f][^/\x00-\x1f\x7f]*|\.\.[^/\x00-\x1f\x7f]+)(/([^./\x00-\x1f\x7f][^/\x00-\x1f\x7f]*|\.[^./\x00-\x1f\x7f][^/\x00-\x1f\x7f]*|\.\.[^/\x00-\x1f\x7f]+))*/?$')
                   region:
-                    description: Region of the bucket, for example eu-west-1. Detected if not set.
+                    description: Region of the bucket, for example eu-west-1. If unset, the region is
+                      detected.
                     type: string
                     maxLength: 64
                     minLength: 1
@@ -578,8 +580,8 @@ spec:
                             openstack
                           rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?([.][a-z0-9]([a-z0-9-]*[a-z0-9])?)*$')
                   webIdentity:
-                    description: 'Instead of credentialsSecretRef: temporary credentials of a role, which
-                      the operator gets and renews itself.'
+                    description: A role for which the operator obtains and renews temporary credentials.
+                      Set either this field or credentialsSecretRef.
                     type: object
                     required:
                     - roleARN
@@ -592,16 +594,16 @@ spec:
                         - message: must be an ARN, such as arn:aws:iam::123456789012:role/backups
                           rule: self.matches(r'^arn:[A-Za-z0-9:/_+=.@-]+$')
                       stsEndpoint:
-                        description: 'URL of the Security Token Service, one of those that the administrator
-                          allows. Unset: the first of them.'
+                        description: URL of the Security Token Service (STS). It must be one of the endpoints
+                          that the administrator allows, and defaults to the first of them.
                         type: string
                         maxLength: 512
                         x-kubernetes-validations:
                         - message: must be a URL, such as https://sts.amazonaws.com
                           rule: self.matches(r'^https?://([A-Za-z0-9._-]+|\[[0-9a-fA-F:]+\])(:[0-9]{1,5})?(/[A-Za-z0-9._~-]+)*/?$')
                   caSecretRef:
-                    description: CA certificates that the store's certificate is checked with, if it is
-                      not from a public CA.
+                    description: Secret with the CA certificates that verify the TLS certificate of the
+                      object store. It is needed only for a private CA.
                     type: object
                     required:
                     - name
@@ -623,12 +625,12 @@ spec:
                         - message: 'must be a key of the Secret: letters, digits, dots, - and _'
                           rule: self.matches(r'^[A-Za-z0-9._-]+$')
                   insecureSkipVerify:
-                    description: 'Do not verify the store''s TLS certificate. For tests only: anyone on
-                      the network path can then read and change the data.'
+                    description: Disables verification of the object store's TLS certificate. Use it only
+                      for tests, because anyone on the network path can then read and change the data.
                     type: boolean
                   addressing:
-                    description: 'Position of the bucket in URLs: Path (https://store/bucket/key), Virtual
-                      (https://bucket.store/key), or Auto, which is right for most stores.'
+                    description: 'S3 addressing style: Path (https://store/bucket/key), Virtual (https://bucket.store/key),
+                      or Auto, which works with most object stores.'
                     type: string
                     default: Auto
                     enum:
@@ -636,22 +638,23 @@ spec:
                     - Path
                     - Virtual
                   serverSideEncryption:
-                    description: 'Asks the store to encrypt each object that is written. Unset: as the
-                      bucket is configured.'
+                    description: Requests server-side encryption for each object that is written. It does
+                      not replace spec.encryption. If unset, the configuration of the bucket applies.
                     type: object
                     required:
                     - algorithm
                     properties:
                       algorithm:
-                        description: AES256 for keys of the store, aws:kms or aws:kms:dsse for a key in
-                          its key management.
+                        description: AES256 uses keys that the object store manages (SSE-S3). aws:kms
+                          and aws:kms:dsse use a key in its key management service (SSE-KMS).
                         type: string
                         enum:
                         - AES256
                         - aws:kms
                         - aws:kms:dsse
                       keyID:
-                        description: 'Id, alias or ARN of that key. Unset: the default key of the store.'
+                        description: ID, alias or ARN of the KMS key. If unset, the object store uses
+                          its default key.
                         type: string
                         maxLength: 2048
                         minLength: 1
@@ -659,9 +662,9 @@ spec:
                     - message: keyID needs the algorithm aws:kms or aws:kms:dsse
                       rule: '!has(self.keyID) || self.algorithm != ''AES256'''
                   storageClass:
-                    description: Storage class of new chunks, for example STANDARD_IA. It must be one
-                      that is read at once, not an archive. Other objects are small and keep the default
-                      class.
+                    description: S3 storage class of new chunks, for example STANDARD_IA. The class must
+                      allow immediate reads, so archive classes are not supported. Other objects are small
+                      and use the default class.
                     type: string
                     maxLength: 64
                     minLength: 1
@@ -689,25 +692,26 @@ spec:
                 - message: must be a short name of lower-case letters, digits and -, such as paris-1
                   rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?$')
               accessMode:
-                description: ReadWrite, or ReadOnly to only restore from the bank of another site; the
-                  S3 credentials then need no write permission. Can be changed.
+                description: ReadWrite allows backups and restores. ReadOnly allows only restores, for
+                  example from the bank of another site, and the S3 credentials then need no write permission.
+                  Can be changed.
                 type: string
                 default: ReadWrite
                 enum:
                 - ReadWrite
                 - ReadOnly
               encryption:
-                description: 'Encrypts new backups with AES-256-GCM. Can be added later, but not removed.
-                  Unset: backups are stored unencrypted.'
+                description: Encrypts new backups on the client side with AES-256-GCM. Can be added later,
+                  but not removed. If unset, backups are stored unencrypted.
                 type: object
                 required:
                 - keySecretRef
                 properties:
                   keySecretRef:
-                    description: 'Secret with the keys that open the bank. Each entry is one key: 32 random
-                      bytes, or their base64 (`cinderbank bank key generate` creates one). Any of the
-                      keys opens all backups. Store a copy of one outside of the cluster: without a key
-                      the backups are lost.'
+                    description: Secret with the encryption keys of the bank. Each entry is one key of
+                      32 random bytes, raw or in base64 (`cinderbank bank key generate` creates one).
+                      Any of the keys decrypts all backups. Keep a copy of a key outside the cluster,
+                      because the backups cannot be restored without one.
                     type: object
                     required:
                     - name
@@ -731,7 +735,7 @@ spec:
                     - Readable
               chunkSizeMiB:
                 description: Size in MiB of the chunks that a volume is split into (1, 2, 4, 8 or 16).
-                  With small chunks more unchanged data is found; large ones need fewer requests. Applies
+                  Small chunks deduplicate better, and large chunks need fewer requests. A change applies
                   to new backups.
                 type: integer
                 format: int64
@@ -743,49 +747,53 @@ spec:
                 - 8
                 - 16
               patches:
-                description: 'Stores only the changed blocks of a chunk. Unset: on in a bank that was
-                  created with patches, as all new ones are. Upgrade every site of an older bank before
-                  you set it: versions before 0.3.0 cannot read such backups. Applies to new backups.'
+                description: If true, new backups store only the changed blocks of a chunk. If unset,
+                  patches are enabled if the bank was created with them, as all new banks are. Before
+                  you enable them in an older bank, upgrade every site that uses it, because versions
+                  before 0.3.0 cannot read such backups.
                 type: boolean
               limits:
                 description: Limits for the transfers of this bank. A change applies to new transfers.
                 type: object
                 properties:
                   concurrentTransfers:
-                    description: 'Maximum number of transfers of this bank that run at once. The limit
-                      of the operator (CINDERBANK_MAX_CONCURRENT_TRANSFERS) holds as well. Unset: only
-                      that limit holds.'
+                    description: Maximum number of concurrent transfers of this bank. The limit of the
+                      operator (CINDERBANK_MAX_CONCURRENT_TRANSFERS) applies whether or not this field
+                      is set.
                     type: integer
                     format: int64
                     maximum: 1000
                     minimum: 1
                   bandwidthMiBPerSecond:
-                    description: 'Maximum bandwidth between this operator and the bank in MiB per second,
-                      in each direction, for all transfers together. Each transfer gets an equal share:
-                      this value divided by concurrentTransfers, or by the limit of the operator, even
-                      while fewer transfers run. A value with which a transfer could never end is rejected
-                      (LimitsTooLow). Unset: no limit.'
+                    description: Maximum total bandwidth between this operator and the bank, in MiB per
+                      second in each direction. Each transfer gets this value divided by concurrentTransfers
+                      (or by the limit of the operator), even while fewer transfers are running. A value
+                      that is too low for a transfer to finish is rejected with the reason LimitsTooLow.
+                      If unset, bandwidth is not limited.
                     type: integer
                     format: int64
                     maximum: 1048576
                     minimum: 1
                   concurrentRequests:
-                    description: 'Maximum number of requests that each transfer, check or collection has
-                      in flight to this bank. Unset: about 6 for a store nearby, and for a distant one
-                      as many as fit into the memory of a Job, about 40. SlowDown lowers both.'
+                    description: Maximum number of concurrent S3 requests of each transfer, check or garbage
+                      collection. If unset, it is about 6 for a low-latency object store, and up to about
+                      40 (as many as fit into the memory of a Job) for a high-latency one. In either case,
+                      SlowDown responses reduce the number.
                     type: integer
                     format: int64
                     maximum: 1000
                     minimum: 1
               validation:
-                description: 'Regular validation: tests whether the bank can be used.'
+                description: Settings of the periodic validation, which tests whether the bank can be
+                  used.
                 type: object
                 default:
                   interval: 5m
                 properties:
                   interval:
-                    description: Time between two validations, for example 5m. A ReadWrite bank is validated
-                      at least every 6 hours, which shows other clusters that its backups have an owner.
+                    description: Interval between validations, for example 5m. A ReadWrite bank is validated
+                      at least every 6 hours, which tells other clusters that the owner of its backups
+                      is still active.
                     type: string
                     default: 5m
                     maxLength: 24
@@ -797,7 +805,7 @@ spec:
                         + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
                         ''))].all(s, s >= 1 && s <= 2592000)
               catalog:
-                description: 'RecoveryPoints: which backups of the bank are mirrored as objects.'
+                description: Controls which backups in the bank are mirrored as RecoveryPoint objects.
                 type: object
                 default:
                   interval: 10m
@@ -805,8 +813,9 @@ spec:
                   suspend: false
                 properties:
                   interval:
-                    description: Time between two syncs with the bank, for example 10m. Completed VolumeBackups
-                      are compared with the bank as often, whatever the other fields here say.
+                    description: Interval between catalog syncs, for example 10m. The operator compares
+                      Completed VolumeBackups with the bank at the same interval, regardless of the other
+                      catalog settings.
                     type: string
                     default: 10m
                     maxLength: 24
@@ -818,24 +827,27 @@ spec:
                         + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
                         ''))].all(s, s >= 1 && s <= 2592000)
                   maxEntries:
-                    description: Maximum number of RecoveryPoints, apart from those of everyVolume. The
-                      newest backups that match the selector get one. With 0 there are none at all.
+                    description: Maximum number of RecoveryPoints, not counting those that everyVolume
+                      adds. The newest backups that match the selector get one. The value 0 disables all
+                      RecoveryPoints.
                     type: integer
                     format: int64
                     default: 1000
                     maximum: 10000
                     minimum: 0
                   everyVolume:
-                    description: The newest readable backup of each volume, for up to 10000 volumes, gets
-                      a RecoveryPoint even beyond maxEntries. `cinderbank restore --all` needs that. Defaults
-                      to true, unless maxEntries was changed. It has no effect with selector.tags.
+                    description: If true, the newest readable backup of each volume gets a RecoveryPoint
+                      even beyond maxEntries, for up to 10000 volumes. `cinderbank restore --all-volumes`
+                      requires this. Defaults to true, unless maxEntries was changed. It has no effect
+                      if selector.tags is set.
                     type: boolean
                   selector:
-                    description: 'Selects the backups that get a RecoveryPoint. Unset: all backups.'
+                    description: Selects the backups that get a RecoveryPoint. If unset, all backups match.
                     type: object
                     properties:
                       sites:
-                        description: 'Only backups of these sites. Empty: of all sites.'
+                        description: Selects only backups that these sites wrote. If empty, all sites
+                          match.
                         type: array
                         items:
                           type: string
@@ -846,8 +858,8 @@ spec:
                             rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?$')
                         maxItems: 64
                       volumeIDs:
-                        description: 'Only backups of these volumes, by their ids in Cinder. Empty: of
-                          all volumes.'
+                        description: Selects only backups of the volumes with these Cinder IDs. If empty,
+                          all volumes match.
                         type: array
                         items:
                           type: string
@@ -858,7 +870,7 @@ spec:
                             rule: self.matches(r'^[0-9a-fA-F]{8}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{12}$')
                         maxItems: 256
                       tags:
-                        description: Only backups that have all of these tags (VolumeBackup.spec.tags).
+                        description: Selects only backups that have all of these tags (VolumeBackup.spec.tags).
                           Tags are stored in the manifest, so the operator reads each backup once, and
                           again after a restart.
                         type: object
@@ -870,8 +882,9 @@ spec:
                         - message: a tag's name must have 1 to 63 characters
                           rule: self.all(key, key.size() >= 1 && key.size() <= 63)
                       maxAge:
-                        description: Only backups that started within this time, for example 168h. Older
-                          ones are not even listed, which makes the sync of a large bank cheap.
+                        description: Selects only backups that started at most this long ago, for example
+                          168h. Older backups are not listed, which reduces the cost of syncing a large
+                          bank.
                         type: string
                         maxLength: 24
                         x-kubernetes-validations:
@@ -886,7 +899,8 @@ spec:
                       set maxEntries to 0.
                     type: boolean
               maintenance:
-                description: Frees space in the bank and checks it. Never runs if accessMode is ReadOnly.
+                description: Settings of garbage collection and scheduled checks. Neither runs if accessMode
+                  is ReadOnly.
                 type: object
                 default:
                   interval: 24h
@@ -897,7 +911,8 @@ spec:
                   suspend: false
                 properties:
                   interval:
-                    description: Time between two collections, for example 24h.
+                    description: Interval between garbage collections, for example 24h. Garbage collection
+                      deletes the chunks of deleted and aborted backups.
                     type: string
                     default: 24h
                     maxLength: 24
@@ -909,23 +924,23 @@ spec:
                         + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
                         ''))].all(s, s >= 1 && s <= 2592000)
                   maxDeletePercent:
-                    description: A collection that would delete a larger share of all chunks, in percent,
-                      deletes nothing and reports an error.
+                    description: Safety limit for garbage collection. If it would delete more than this
+                      percentage of all chunks, it deletes nothing and reports an error.
                     type: integer
                     format: int64
                     default: 50
                     maximum: 100
                     minimum: 1
                   check:
-                    description: 'BankChecks of the whole bank. The first one is created one interval
-                      after the BackupBank. The newest 3 are kept.     '
+                    description: Schedules BankChecks of the whole bank. The first one is created one
+                      interval after the BackupBank was created. The newest 3 are kept.
                     type: object
                     default:
                       interval: 168h
                       level: Existence
                     properties:
                       interval:
-                        description: Time between two BankChecks, for example 168h.
+                        description: Interval between BankChecks, for example 168h.
                         type: string
                         default: 168h
                         maxLength: 24
@@ -947,19 +962,20 @@ spec:
                         - Sample
                         - Full
                       samplePercent:
-                        description: 'For level Sample: the share of chunks that each BankCheck reads,
-                          in percent. Each BankCheck continues where the last one ended, so 100/samplePercent
-                          BankChecks read everything.'
+                        description: Percentage of chunks that each BankCheck reads at level Sample. Each
+                          BankCheck continues where the previous one ended, so all data is read after
+                          100/samplePercent BankChecks.
                         type: integer
                         format: int64
                         maximum: 100
                         minimum: 1
                     x-kubernetes-validations:
-                    - message: samplePercent goes with level Sample, and only with it
+                    - message: samplePercent is required with level Sample, and not allowed otherwise
                       rule: has(self.samplePercent) == (has(self.level) && self.level == 'Sample')
                   suspend:
-                    description: Stops collections and checks. If several ReadWrite BackupBanks use the
-                      same bank, one of them with maintenance is enough; more do no harm.
+                    description: Suspends garbage collection and scheduled checks. If several ReadWrite
+                      BackupBanks use the same bank, only one of them needs to run maintenance, but it
+                      is safe for all of them to run it.
                     type: boolean
               copyTo:
                 description: Another BackupBank, which gets a copy of every backup of spec.site. It must
@@ -985,32 +1001,34 @@ spec:
                     - Refused
                     - Allowed
               lock:
-                description: 'Locks each new backup and copy in this bank, so that not even these S3 keys
-                  can destroy it. Can be changed; existing locks stay. Unset: nothing is locked.'
+                description: Makes each new backup and copy in this bank immutable with S3 Object Lock,
+                  so that even the bank's own S3 credentials cannot destroy it. The bucket must have Object
+                  Lock enabled. A change does not affect existing locks. If unset, nothing is locked.
                 type: object
                 required:
                 - mode
                 - days
                 properties:
                   mode:
-                    description: 'Compliance: nobody can end a lock, not even the owner of the store.
-                      Governance: whoever has the right s3:BypassGovernanceRetention can, and on MinIO
-                      whoever may set a lock.'
+                    description: Object Lock retention mode. With Compliance, nobody can remove a lock,
+                      not even the owner of the object store. With Governance, users with the permission
+                      s3:BypassGovernanceRetention can remove it. On MinIO, anyone who may set a lock
+                      can also remove a Governance lock.
                     type: string
                     enum:
                     - Compliance
                     - Governance
                   days:
-                    description: Each backup can be restored for at least this many days after it was
-                      made. Its objects are locked, and paid for, up to 11 days longer.
+                    description: Minimum number of days for which each backup is immutable after it was
+                      created. Its objects stay locked, and incur storage costs, for up to 11 more days.
                     type: integer
                     format: int64
                     maximum: 3650
                     minimum: 1
               at:
-                description: Opens a bucket with versions as it was at this time, for example 2026-03-01T04:00:00Z,
-                  to restore after its objects were deleted or overwritten. `cinderbank bank history`
-                  finds the time. The bank is then ReadOnly, whatever accessMode says.
+                description: Opens a point-in-time view of a versioned bucket, for example 2026-03-01T04:00:00Z.
+                  Use it to restore after objects were deleted or overwritten; `cinderbank bank history`
+                  helps to find the time. The bank is then read-only, regardless of accessMode.
                 type: string
                 format: date-time
             x-kubernetes-validations:
@@ -1025,10 +1043,10 @@ spec:
               message: at can be changed, but not added or removed; create another BackupBank for the
                 same bucket
               rule: has(oldSelf.at) == has(self.at)
-            - message: a BackupBank with at only restores; `cinderbank bank copy --at` copies
+            - message: a BackupBank with at only restores; to copy, use `cinderbank bank copy --bucket-time`
               rule: '!has(self.at) || !has(self.copyTo)'
           status:
-            description: What the operator found in the bank; written by the operator only.
+            description: The observed state of the bank. Only the operator writes it.
             type: object
             properties:
               observedGeneration:
@@ -1043,7 +1061,8 @@ spec:
                   newest data key was found missing from the bucket.
                 type: array
                 items:
-                  description: One statement about the object. `kubectl wait` and GitOps tools read it.
+                  description: A standard Kubernetes condition, which `kubectl wait` and GitOps tools
+                    can read.
                   type: object
                   required:
                   - type
@@ -1053,23 +1072,24 @@ spec:
                   - lastTransitionTime
                   properties:
                     type:
-                      description: 'What the condition is about: Ready, Reconciling, Stalled and others.'
+                      description: Type of the condition, such as Ready, Reconciling or Stalled.
                       type: string
                       maxLength: 316
                     status:
-                      description: True, False or Unknown.
+                      description: 'Status of the condition: True, False or Unknown.'
                       type: string
                       enum:
                       - 'True'
                       - 'False'
                       - Unknown
                     reason:
-                      description: One stable CamelCase word that says why. A script may compare it.
+                      description: Machine-readable reason in CamelCase. It is stable, so scripts can
+                        rely on it.
                       type: string
                       maxLength: 1024
                       minLength: 1
                     message:
-                      description: An explanation for people, with what to do. The wording may change
+                      description: Human-readable explanation, including what to do. The wording may change
                         in any release.
                       type: string
                       maxLength: 32768
@@ -1087,19 +1107,19 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               bankID:
-                description: Id of the bank, which is stored in the bucket. If the bucket suddenly has
-                  another id, the operator stops using it, so that two banks are never mixed.
+                description: ID of the bank, which is stored in the bucket. If the ID in the bucket changes,
+                  the operator stops using the bank, so that two banks are never mixed.
                 type: string
                 maxLength: 64
               writerID:
-                description: 'Id by which other clusters know this one in the bank: the uid of the namespace
-                  kube-system, or that of this BackupBank if the operator may not read it.'
+                description: ID that identifies this cluster in the bank. It is the UID of the namespace
+                  kube-system, or the UID of this BackupBank if the operator may not read that namespace.
                 type: string
                 maxLength: 64
               concurrentWriters:
-                description: Other clusters that have written as spec.site while this BackupBank did.
-                  Each is listed until 30 days after its last write. Until then it may own backups, so
-                  only those that this namespace has made are deleted.
+                description: Other clusters that have written under the same site name while this BackupBank
+                  was writing. Each is listed for 30 days after its last write. During that time it may
+                  own backups, so only backups that this namespace created are deleted.
                 type: array
                 items:
                   type: string
@@ -1114,13 +1134,13 @@ spec:
                 description: True if new backups store only the changed blocks of a chunk; see spec.patches.
                 type: boolean
               counts:
-                description: Contents of the bank, of all sites.
+                description: Statistics of the backups of all sites, as of the last validation.
                 type: object
                 required:
                 - backups
                 properties:
                   backups:
-                    description: Number of backups; 100000 stands for that many or more.
+                    description: Number of backups, counted up to 100000.
                     type: integer
                     format: int64
                     minimum: 0
@@ -1132,11 +1152,11 @@ spec:
                     format: int64
                     minimum: 0
                   stored:
-                    description: storedBytes in a readable form, for example 1.2 TiB.
+                    description: storedBytes in human-readable form, for example 1.2 TiB.
                     type: string
                     maxLength: 32
                   newestBackupID:
-                    description: Id of the newest backup.
+                    description: ID of the newest backup.
                     type: string
                     maxLength: 26
                   newestSnapshotTime:
@@ -1144,13 +1164,13 @@ spec:
                     type: string
                     format: date-time
               siteCounts:
-                description: Contents of the bank that belong to spec.site.
+                description: Statistics of the backups of spec.site, as of the last validation.
                 type: object
                 required:
                 - backups
                 properties:
                   backups:
-                    description: Number of backups; 100000 stands for that many or more.
+                    description: Number of backups, counted up to 100000.
                     type: integer
                     format: int64
                     minimum: 0
@@ -1162,11 +1182,11 @@ spec:
                     format: int64
                     minimum: 0
                   stored:
-                    description: storedBytes in a readable form, for example 1.2 TiB.
+                    description: storedBytes in human-readable form, for example 1.2 TiB.
                     type: string
                     maxLength: 32
                   newestBackupID:
-                    description: Id of the newest backup.
+                    description: ID of the newest backup.
                     type: string
                     maxLength: 26
                   newestSnapshotTime:
@@ -1174,7 +1194,8 @@ spec:
                     type: string
                     format: date-time
               capabilities:
-                description: Features of the S3 store, as tested.
+                description: Tested features of the object store. The test runs at the first validation,
+                  after a change of the spec and after an error, unless accessMode is ReadOnly.
                 type: object
                 required:
                 - conditionalPut
@@ -1192,15 +1213,15 @@ spec:
                     type: boolean
                     default: true
                   conditionalPut:
-                    description: True if the store can refuse to overwrite an object (If-None-Match),
+                    description: True if the object store can refuse to overwrite an object (If-None-Match),
                       also when several clients write at once. The bank is safe without it.
                     type: boolean
                   rangeReads:
-                    description: 'Deprecated, without a successor: the bank does not need reads of a part
-                      of an object, so they are not tested.'
+                    description: Deprecated, without a replacement. The bank does not require range reads,
+                      so they are not tested.
                     type: boolean
               encryption:
-                description: Encryption of the bank, and the keys that open it.
+                description: Encryption state of the bank, and the IDs of its keys. Key IDs are not secret.
                 type: object
                 required:
                 - encrypted
@@ -1210,22 +1231,22 @@ spec:
                     description: True if new backups are encrypted.
                     type: boolean
                   keyIDs:
-                    description: Ids of the keys that open the bank; `cinderbank bank key ls` lists them,
-                      too.
+                    description: IDs of the encryption keys of the bank, as shown by `cinderbank bank
+                      key list`.
                     type: array
                     items:
                       type: string
                       maxLength: 16
                     maxItems: 64
                   newestDataKeyID:
-                    description: Id of the data key that encrypts new backups, as found by the last validation.
+                    description: ID of the data key that encrypts new backups, as found by the last validation.
                       Older data keys are never used for new backups again, even if objects in the bucket
                       are changed or deleted.
                     type: string
                     maxLength: 32
                     pattern: ^[0-9a-f]{32}$
                   removedKeyIDs:
-                    description: Ids of keys that were in the Secret when they were removed from the bank.
+                    description: IDs of keys that were in the Secret when they were removed from the bank.
                       They are never used again, whatever the bucket contains.
                     type: array
                     items:
@@ -1237,49 +1258,51 @@ spec:
                 type: string
                 format: date-time
               maintenance:
-                description: Result of the last collection, which frees space in the bank.
+                description: Result of the last garbage collection.
                 type: object
                 properties:
                   lastRunTime:
-                    description: When the last collection ended.
+                    description: When the last garbage collection finished.
                     type: string
                     format: date-time
                   freedObjects:
-                    description: Number of objects that it deleted.
+                    description: Number of objects that the last garbage collection deleted.
                     type: integer
                     format: int64
                     minimum: 0
                   freedBytes:
-                    description: Size of these objects in bytes. The store may free the space later.
+                    description: Size of these objects in bytes. The object store may free the space later.
                     type: integer
                     format: int64
                     minimum: 0
                   refusedDeletes:
-                    description: Number of objects that the store refused to delete (because of an object
-                      lock or a policy); the next collection tries again.
+                    description: Number of objects that the object store refused to delete because of
+                      Object Lock or an access policy. The next garbage collection tries again.
                     type: integer
                     format: int64
                     minimum: 0
                   complete:
-                    description: False if there is more to free; the next collection continues.
+                    description: False if unused data remains. The next garbage collection continues with
+                      it.
                     type: boolean
                     default: true
                   keptVolumes:
-                    description: Number of volumes for which nothing was freed, because something that
-                      may need their chunks is lost or cannot be read. The next collection tries again.
+                    description: Number of volumes that were skipped because metadata that may refer to
+                      their chunks is missing or unreadable. The next garbage collection tries again.
                     type: integer
                     format: int64
                     minimum: 0
                   keptMessage:
-                    description: The reason for the first of these volumes, with the command that helps.
+                    description: Why the first of these volumes was skipped, and the command that resolves
+                      the problem.
                     type: string
                     maxLength: 1024
                   refusedReason:
-                    description: Why the collection failed and deleted nothing; unset if it ran.
+                    description: Why garbage collection failed and deleted nothing. Unset if it succeeded.
                     type: string
                     maxLength: 64
                   refusedMessage:
-                    description: The same in words, with the way out.
+                    description: Human-readable explanation of the failure, and how to resolve it.
                     type: string
                     maxLength: 1024
               nextCheckTime:
@@ -1319,12 +1342,12 @@ spec:
                     format: int64
                     minimum: 0
                   volumes:
-                    description: Number of volumes that these backups are of, counted up to 20000.
+                    description: Number of volumes that these backups belong to, counted up to 20000.
                     type: integer
                     format: int64
                     minimum: 0
                   volumesLeftOut:
-                    description: Number of these volumes without a RecoveryPoint. 0 means that the catalogue
+                    description: Number of these volumes without a RecoveryPoint. 0 means that the catalog
                       shows every volume.
                     type: integer
                     format: int64
@@ -1349,8 +1372,8 @@ spec:
                     format: int64
                     minimum: 0
                   foreignKeys:
-                    description: 'Deprecated, without a successor: keys among the seals that are not seals
-                      are ignored, and not counted.'
+                    description: Deprecated, without a replacement. Unrelated objects among the commit
+                      records are ignored and not counted.
                     type: integer
                     format: int64
                     minimum: 0
@@ -1359,7 +1382,7 @@ spec:
                     type: string
                     maxLength: 64
                   message:
-                    description: The same in words, with the way out.
+                    description: Human-readable explanation of the failure, and how to resolve it.
                     type: string
                     maxLength: 1024
                   observedRequest:
@@ -1387,11 +1410,11 @@ spec:
                     format: int64
                     minimum: 0
                   oldestMissingID:
-                    description: Id of the oldest backup without a copy; unset if every backup has one.
+                    description: ID of the oldest backup without a copy; unset if every backup has one.
                     type: string
                     maxLength: 26
                     x-kubernetes-validations:
-                    - message: 'must be a backup id: 26 upper-case letters and digits, as in status.backupID
+                    - message: 'must be a backup ID: 26 upper-case letters and digits, as in status.backupID
                         of a VolumeBackup'
                       rule: self.matches(r'^[0-9A-HJKMNP-TV-Z]{26}$')
                   oldestMissingTime:
@@ -1407,7 +1430,7 @@ spec:
                     type: string
                     maxLength: 64
                   message:
-                    description: The same in words, with the way out.
+                    description: Human-readable explanation of the failure, and how to resolve it.
                     type: string
                     maxLength: 1024
             default:
@@ -1430,7 +1453,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: ce3a615f08a8ae02
+    cinderbank.io/schema-hash: 558991e8569947ea
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -1459,7 +1482,7 @@ spec:
       jsonPath: .status.phase
     - name: Reason
       type: string
-      description: Why the object is ready or not, in a word
+      description: Reason of the Ready condition
       jsonPath: .status.conditions[?(@.type=="Ready")].reason
     - name: Progress
       type: string
@@ -1488,7 +1511,7 @@ spec:
       priority: 1
     - name: Message
       type: string
-      description: Why the object is ready or not
+      description: Message of the Ready condition
       jsonPath: .status.conditions[?(@.type=="Ready")].message
       priority: 1
     schema:
@@ -1503,7 +1526,7 @@ spec:
             description: 'cinderbank.io/v1alpha1: group and version of this object.'
             type: string
           kind:
-            description: 'BankCheck: what this object is.'
+            description: 'BankCheck: the kind of this object.'
             type: string
           metadata:
             type: object
@@ -1528,17 +1551,17 @@ spec:
                     - message: must be the name of a Kubernetes object in this namespace, such as openstack
                       rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?([.][a-z0-9]([a-z0-9-]*[a-z0-9])?)*$')
               backupID:
-                description: 'Id of a single backup to check. Unset: all backups in the bank, of all sites.'
+                description: ID of a single backup to check. If unset, all backups of all sites are checked.
                 type: string
                 maxLength: 26
                 x-kubernetes-validations:
-                - message: 'must be a backup id: 26 upper-case letters and digits, as in status.backupID
+                - message: 'must be a backup ID: 26 upper-case letters and digits, as in status.backupID
                     of a VolumeBackup'
                   rule: self.matches(r'^[0-9A-HJKMNP-TV-Z]{26}$')
               level:
-                description: Manifest checks seal, manifest and index. Existence also checks that every
-                  chunk exists. Sample also reads and verifies samplePercent of the chunks. Full also
-                  reads and verifies all chunks, each once.
+                description: Depth of the check. Manifest checks the commit record, manifest and index
+                  of each backup. Existence also checks that every chunk exists. Sample also reads and
+                  verifies samplePercent of the chunks. Full reads and verifies every chunk once.
                 type: string
                 default: Existence
                 enum:
@@ -1547,14 +1570,14 @@ spec:
                 - Sample
                 - Full
               samplePercent:
-                description: 'For level Sample: the share of chunks to read, in percent.'
+                description: Percentage of chunks to read at level Sample.
                 type: integer
                 format: int64
                 maximum: 100
                 minimum: 1
               seed:
-                description: 'For level Sample: selects the chunks to read. Consecutive seeds read consecutive
-                  parts, so 100/samplePercent of them read everything. Unset: a random part.'
+                description: Selects the chunks to read at level Sample. Consecutive seeds select consecutive
+                  parts, so 100/samplePercent seeds cover all data. If unset, a random part is read.
                 type: integer
                 format: int64
                 maximum: 4294967295
@@ -1577,12 +1600,12 @@ spec:
             - fieldPath: .seed
               message: 'seed cannot be changed; create a new BankCheck instead: each runs once'
               rule: has(self.seed) == has(oldSelf.seed) && (!has(self.seed) || self.seed == oldSelf.seed)
-            - message: seed goes with samplePercent
+            - message: seed requires samplePercent
               rule: '!has(self.seed) || has(self.samplePercent)'
-            - message: samplePercent goes with level Sample, and only with it
+            - message: samplePercent is required with level Sample, and not allowed otherwise
               rule: has(self.samplePercent) == (has(self.level) && self.level == 'Sample')
           status:
-            description: What the operator found; written by the operator only.
+            description: The state and results of the check. Only the operator writes it.
             type: object
             properties:
               observedGeneration:
@@ -1591,8 +1614,8 @@ spec:
                 format: int64
                 minimum: 0
               phase:
-                description: Pending, Running, then Completed (the check ran, whatever it found) or Failed
-                  (the check could not run).
+                description: The phase is Pending, Running, and then Completed or Failed. Completed means
+                  that the check ran, even if it found damage. Failed means that it could not run.
                 type: string
                 enum:
                 - Pending
@@ -1600,12 +1623,13 @@ spec:
                 - Completed
                 - Failed
               conditions:
-                description: Ready is True once the phase is Completed; Intact then says whether all backups
-                  are intact. Reconciling is True while the check runs or is retried, Stalled if a human
-                  is needed.
+                description: Ready is True once the phase is Completed, and Intact then says whether all
+                  backups are intact. Reconciling is True while the check is running or being retried.
+                  Stalled is True if manual action is needed.
                 type: array
                 items:
-                  description: One statement about the object. `kubectl wait` and GitOps tools read it.
+                  description: A standard Kubernetes condition, which `kubectl wait` and GitOps tools
+                    can read.
                   type: object
                   required:
                   - type
@@ -1615,23 +1639,24 @@ spec:
                   - lastTransitionTime
                   properties:
                     type:
-                      description: 'What the condition is about: Ready, Reconciling, Stalled and others.'
+                      description: Type of the condition, such as Ready, Reconciling or Stalled.
                       type: string
                       maxLength: 316
                     status:
-                      description: True, False or Unknown.
+                      description: 'Status of the condition: True, False or Unknown.'
                       type: string
                       enum:
                       - 'True'
                       - 'False'
                       - Unknown
                     reason:
-                      description: One stable CamelCase word that says why. A script may compare it.
+                      description: Machine-readable reason in CamelCase. It is stable, so scripts can
+                        rely on it.
                       type: string
                       maxLength: 1024
                       minLength: 1
                     message:
-                      description: An explanation for people, with what to do. The wording may change
+                      description: Human-readable explanation, including what to do. The wording may change
                         in any release.
                       type: string
                       maxLength: 32768
@@ -1663,7 +1688,7 @@ spec:
                 - bytesRead
                 properties:
                   summary:
-                    description: Progress and results in a readable form.
+                    description: Progress and results in human-readable form.
                     type: string
                     maxLength: 128
                   percent:
@@ -1689,7 +1714,7 @@ spec:
                     minimum: 0
                   unchecked:
                     description: Number of backups that could not be checked, because a key is missing,
-                      the store has archived them, or a newer version of cinderbank wrote them.
+                      the object store has archived them, or a newer version of cinderbank wrote them.
                     type: integer
                     format: int64
                     minimum: 0
@@ -1723,11 +1748,11 @@ spec:
                   - problem
                   properties:
                     backupID:
-                      description: Id of the backup.
+                      description: ID of the backup.
                       type: string
                       maxLength: 26
                       x-kubernetes-validations:
-                      - message: 'must be a backup id: 26 upper-case letters and digits, as in status.backupID
+                      - message: 'must be a backup ID: 26 upper-case letters and digits, as in status.backupID
                           of a VolumeBackup'
                         rule: self.matches(r'^[0-9A-HJKMNP-TV-Z]{26}$')
                     site:
@@ -1735,11 +1760,11 @@ spec:
                       type: string
                       maxLength: 63
                     volumeID:
-                      description: Id of the volume in Cinder.
+                      description: ID of the volume in Cinder.
                       type: string
                       maxLength: 36
                     outcome:
-                      description: damaged, or unchecked if the backup could not be checked.
+                      description: The value is damaged, or unchecked if the backup could not be checked.
                       type: string
                       enum:
                       - damaged
@@ -1754,7 +1779,8 @@ spec:
                       format: int64
                       minimum: 0
                     lost:
-                      description: Some of the lost ranges, each as first-last byte of the volume.
+                      description: A partial list of the lost ranges of the volume, as byte offsets in
+                        the form FIRST-LAST.
                       type: array
                       items:
                         type: string
@@ -1762,14 +1788,14 @@ spec:
                       maxItems: 10
                 maxItems: 20
               seed:
-                description: 'For level Sample: the seed that was used. The same seed reads the same chunks
-                  again.'
+                description: The seed that was used at level Sample. The same seed selects the same chunks
+                  again.
                 type: integer
                 format: int64
                 minimum: 0
               attempts:
-                description: Number of started attempts. After an outage or a restart of the operator
-                  there is a new one.
+                description: Number of attempts. A new attempt starts after an outage or a restart of
+                  the operator.
                 type: integer
                 format: int64
                 minimum: 0
@@ -1795,7 +1821,7 @@ spec:
                 - retryable
                 properties:
                   reason:
-                    description: One stable CamelCase word, for example QuotaExceeded.
+                    description: Stable, machine-readable reason, for example QuotaExceeded.
                     type: string
                     maxLength: 1024
                   message:
@@ -1803,7 +1829,8 @@ spec:
                     type: string
                     maxLength: 32768
                   requestID:
-                    description: OpenStack's request id (req-...), which the logs of the cloud contain.
+                    description: OpenStack request ID (req-...), for finding the request in the logs of
+                      the cloud.
                     type: string
                     maxLength: 1024
                   time:
@@ -1811,7 +1838,7 @@ spec:
                     type: string
                     format: date-time
                   retryable:
-                    description: True if the operator retries by itself.
+                    description: True if the operator retries automatically.
                     type: boolean
             x-kubernetes-validations:
             - message: a phase of Completed or Failed never changes
@@ -1837,7 +1864,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: d02f180e8a02ca7a
+    cinderbank.io/schema-hash: 5f6b6857a0e75746
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -1892,12 +1919,12 @@ spec:
       jsonPath: .status.claim
     - name: Volume-ID
       type: string
-      description: Id of the volume in Cinder
+      description: ID of the volume in Cinder
       jsonPath: .spec.volumeID
       priority: 1
     - name: Backup-ID
       type: string
-      description: Id of the backup, valid at any site
+      description: ID of the backup, valid at any site
       jsonPath: .spec.backupID
       priority: 1
     - name: Name
@@ -1917,19 +1944,19 @@ spec:
       priority: 1
     - name: Locked-Until
       type: string
-      description: When the object lock of the backup ends
+      description: When the Object Lock of the backup expires
       jsonPath: .status.lockedUntil
       priority: 1
     - name: Message
       type: string
-      description: Why the object is ready or not
+      description: Message of the Ready condition
       jsonPath: .status.conditions[?(@.type=="Ready")].message
       priority: 1
     schema:
       openAPIV3Schema:
-        description: RecoveryPoint mirrors one backup in a BackupBank, whichever site wrote it. The operator
-          creates and deletes it as spec.catalog of the BackupBank says. Deleting it deletes nothing in
-          the bank.
+        description: RecoveryPoint represents one backup in a BackupBank, from any site. The operator
+          creates and deletes RecoveryPoints according to spec.catalog of the BackupBank. Deleting a RecoveryPoint
+          does not delete the backup.
         type: object
         required:
         - spec
@@ -1938,7 +1965,7 @@ spec:
             description: 'cinderbank.io/v1alpha1: group and version of this object.'
             type: string
           kind:
-            description: 'RecoveryPoint: what this object is.'
+            description: 'RecoveryPoint: the kind of this object.'
             type: string
           metadata:
             type: object
@@ -1965,11 +1992,11 @@ spec:
                     - message: must be the name of a Kubernetes object in this namespace, such as openstack
                       rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?([.][a-z0-9]([a-z0-9-]*[a-z0-9])?)*$')
               backupID:
-                description: Id of the backup. It can be restored at any site with this id.
+                description: ID of the backup. It can be restored at any site with this ID.
                 type: string
                 maxLength: 26
                 x-kubernetes-validations:
-                - message: 'must be a backup id: 26 upper-case letters and digits, as in status.backupID
+                - message: 'must be a backup ID: 26 upper-case letters and digits, as in status.backupID
                     of a VolumeBackup'
                   rule: self.matches(r'^[0-9A-HJKMNP-TV-Z]{26}$')
               site:
@@ -1980,7 +2007,7 @@ spec:
                 - message: must be a short name of lower-case letters, digits and -, such as paris-1
                   rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?$')
               volumeID:
-                description: Id of the volume in Cinder at that site.
+                description: ID of the volume in Cinder at that site.
                 type: string
                 maxLength: 36
                 x-kubernetes-validations:
@@ -2014,7 +2041,8 @@ spec:
                   has found damage.
                 type: array
                 items:
-                  description: One statement about the object. `kubectl wait` and GitOps tools read it.
+                  description: A standard Kubernetes condition, which `kubectl wait` and GitOps tools
+                    can read.
                   type: object
                   required:
                   - type
@@ -2024,23 +2052,24 @@ spec:
                   - lastTransitionTime
                   properties:
                     type:
-                      description: 'What the condition is about: Ready, Reconciling, Stalled and others.'
+                      description: Type of the condition, such as Ready, Reconciling or Stalled.
                       type: string
                       maxLength: 316
                     status:
-                      description: True, False or Unknown.
+                      description: 'Status of the condition: True, False or Unknown.'
                       type: string
                       enum:
                       - 'True'
                       - 'False'
                       - Unknown
                     reason:
-                      description: One stable CamelCase word that says why. A script may compare it.
+                      description: Machine-readable reason in CamelCase. It is stable, so scripts can
+                        rely on it.
                       type: string
                       maxLength: 1024
                       minLength: 1
                     message:
-                      description: An explanation for people, with what to do. The wording may change
+                      description: Human-readable explanation, including what to do. The wording may change
                         in any release.
                       type: string
                       maxLength: 32768
@@ -2074,13 +2103,13 @@ spec:
                 type: string
                 maxLength: 255
               claim:
-                description: NAMESPACE/NAME of the PersistentVolumeClaim that had the volume, if any.
+                description: NAMESPACE/NAME of the PVC that was bound to the volume, if any.
                 type: string
                 maxLength: 317
               lineage:
-                description: 'The metadata of the volume that tells where it comes from: the restore that
-                  made it, the first volume of its line (cinderbank.io/origin), and the claim that it
-                  was created for.'
+                description: 'Volume metadata that records the origin of the volume: the restore that
+                  created it, the original volume that it descends from (cinderbank.io/origin), and the
+                  PVC that it was created for.'
                 type: object
                 additionalProperties:
                   type: string
@@ -2101,7 +2130,8 @@ spec:
                   maxLength: 255
                 maxProperties: 32
               server:
-                description: The server that had the volume, if the backup was made as a part of it.
+                description: The Nova server that the volume was attached to, if the backup is part of
+                  a server backup.
                 type: object
                 required:
                 - id
@@ -2110,7 +2140,7 @@ spec:
                 - volumes
                 properties:
                   id:
-                    description: Id of the server in Nova.
+                    description: ID of the server in Nova.
                     type: string
                     maxLength: 64
                     pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
@@ -2134,7 +2164,7 @@ spec:
                       - volumeID
                       properties:
                         volumeID:
-                          description: Id of the volume in Cinder.
+                          description: ID of the volume in Cinder.
                           type: string
                           maxLength: 64
                           pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
@@ -2202,7 +2232,7 @@ spec:
                       - network
                       properties:
                         id:
-                          description: Id of the port in Neutron.
+                          description: ID of the port in Neutron.
                           type: string
                           maxLength: 64
                           pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
@@ -2254,22 +2284,24 @@ spec:
                 type: string
                 maxLength: 16
               fingerprint:
-                description: METHOD:HASH of the content. Two backups with the same METHOD have the same
-                  data if their HASH is equal.
+                description: Fingerprint of the content, in the form METHOD:HASH. Two backups with the
+                  same METHOD and HASH contain the same data.
                 type: string
                 maxLength: 64
               baseBackupID:
-                description: Id of the earlier backup whose unchanged chunks this one shares. A restore
+                description: ID of the earlier backup whose unchanged chunks this one shares. A restore
                   does not need that backup.
                 type: string
                 maxLength: 26
               lockedUntil:
-                description: Until when object lock keeps all that the backup needs in this bank, as its
-                  seal claims. It stays when that time has passed. Unset if the backup has no lock.
+                description: When the S3 Object Lock of the backup in this bank expires, according to
+                  its commit record. The field remains set after that time. Unset if the backup has no
+                  lock.
                 type: string
                 format: date-time
               revision:
-                description: Which fields the operator knew when it read the backup. For its own use.
+                description: For internal use. Records which fields the operator supported when it read
+                  the backup.
                 type: integer
                 format: int64
                 minimum: 0
@@ -2297,7 +2329,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 4f68828a4001eda8
+    cinderbank.io/schema-hash: ea9b09dae7e8a131
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -2326,7 +2358,7 @@ spec:
       jsonPath: .status.conditions[?(@.type=="Ready")].status
     - name: Reason
       type: string
-      description: Why the object is ready or not, in a word
+      description: Reason of the Ready condition
       jsonPath: .status.conditions[?(@.type=="Ready")].reason
     - name: RPO-Met
       type: string
@@ -2358,7 +2390,7 @@ spec:
       jsonPath: .metadata.creationTimestamp
     - name: Drilled
       type: string
-      description: True if the last drills got every byte back
+      description: True if the last drills restored identical data
       jsonPath: .status.conditions[?(@.type=="Drilled")].status
       priority: 1
     - name: Next-Run
@@ -2373,13 +2405,13 @@ spec:
       priority: 1
     - name: Message
       type: string
-      description: Why the object is ready or not
+      description: Message of the Ready condition
       jsonPath: .status.conditions[?(@.type=="Ready")].message
       priority: 1
     schema:
       openAPIV3Schema:
         description: VolumeBackupPolicy creates VolumeBackups of the selected volumes on a schedule, and
-          deletes old ones. Deleting it deletes no backup.
+          deletes old ones. Deleting the policy does not delete its backups.
         type: object
         required:
         - spec
@@ -2388,22 +2420,22 @@ spec:
             description: 'cinderbank.io/v1alpha1: group and version of this object.'
             type: string
           kind:
-            description: 'VolumeBackupPolicy: what this object is.'
+            description: 'VolumeBackupPolicy: the kind of this object.'
             type: string
           metadata:
             type: object
           spec:
-            description: When to back up which volumes, how, and which backups to keep. Every field can
-              be changed at any time.
+            description: The schedule, volumes, backup settings and retention rules. Every field can be
+              changed at any time.
             type: object
             required:
             - schedule
             - template
             properties:
               schedule:
-                description: 'Schedule in the five fields of cron: minute, hour, day of month, month,
-                  day of week; or @hourly, @daily, @weekly, @monthly, @yearly. docs/policies.md explains
-                  daylight saving time. A run skips a volume whose earlier backup is still running.'
+                description: Cron schedule with five fields (minute, hour, day of month, month, day of
+                  week), or one of @hourly, @daily, @weekly, @monthly and @yearly. A run skips a volume
+                  whose previous backup is still running. For daylight saving time, see docs/reference/policies.md.
                 type: string
                 maxLength: 128
                 minLength: 1
@@ -2427,8 +2459,8 @@ spec:
                     self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
                     ''))].all(s, s >= 1 && s <= 2592000)
               startingDeadline:
-                description: 'How late a run may start, for example after an outage of the operator or
-                  the cloud. A later run is skipped and counts as missed. Unset: there is no limit.'
+                description: How late a run may start, for example after an outage of the operator or
+                  the cloud. A later run is skipped and counts as missed. If unset, there is no deadline.
                 type: string
                 maxLength: 24
                 x-kubernetes-validations:
@@ -2439,8 +2471,8 @@ spec:
                     self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
                     ''))].all(s, s >= 1 && s <= 2592000)
               suspend:
-                description: Stops scheduled runs; they are not made up for later. A trigger still starts
-                  a run.
+                description: Suspends scheduled runs. Skipped runs are not started later. A trigger still
+                  starts a run.
                 type: boolean
               trigger:
                 description: Change it to any new text to start a run now. Once the VolumeBackups of that
@@ -2449,12 +2481,14 @@ spec:
                 type: string
                 maxLength: 256
               selector:
-                description: Selects volumes of the project. A run takes their snapshots close together,
-                  before any data moves. It is required, unless the deprecated group is set.
+                description: Selects the volumes to back up. A volume is selected if it matches any of
+                  the fields and does not match exclude. A run takes the snapshots close together, before
+                  it transfers any data. This field is required, unless the deprecated field group is
+                  set.
                 type: object
                 properties:
                   volumeIDs:
-                    description: Ids (UUIDs) of volumes in Cinder.
+                    description: IDs (UUIDs) of volumes in Cinder.
                     type: array
                     items:
                       type: string
@@ -2474,7 +2508,7 @@ spec:
                       minLength: 1
                     maxItems: 64
                   metadata:
-                    description: Metadata that a volume must have in Cinder, all entries.
+                    description: A volume must have all of these metadata entries in Cinder.
                     type: object
                     additionalProperties:
                       type: string
@@ -2482,20 +2516,20 @@ spec:
                     maxProperties: 32
                   persistentVolumeClaims:
                     description: Volumes of bound PersistentVolumeClaims in this namespace (driver cinder.csi.openstack.org).
-                      Only the first 5000 matching claims, by name, are used.
+                      Only the first 5000 matching PVCs, by name, are used.
                     type: object
                     required:
                     - matchLabels
                     properties:
                       matchLabels:
-                        description: Labels that a claim must have, all of them.
+                        description: A PVC must have all of these labels.
                         type: object
                         additionalProperties:
                           type: string
                           maxLength: 63
                         maxProperties: 32
                         x-kubernetes-validations:
-                        - message: set at least one label; an empty map would match no or all claims by
+                        - message: set at least one label; an empty map would match no or all PVCs by
                             mistake
                           rule: self.size() > 0
                   servers:
@@ -2503,7 +2537,7 @@ spec:
                     type: object
                     properties:
                       ids:
-                        description: Ids (UUIDs) of servers in Nova.
+                        description: IDs (UUIDs) of servers in Nova.
                         type: array
                         items:
                           type: string
@@ -2522,7 +2556,7 @@ spec:
                           minLength: 1
                         maxItems: 64
                       metadata:
-                        description: Metadata that a server must have in Nova, all entries.
+                        description: A server must have all of these metadata entries in Nova.
                         type: object
                         additionalProperties:
                           type: string
@@ -2536,7 +2570,7 @@ spec:
                     type: object
                     properties:
                       volumeIDs:
-                        description: Ids (UUIDs) of volumes in Cinder.
+                        description: IDs (UUIDs) of volumes in Cinder.
                         type: array
                         items:
                           type: string
@@ -2556,7 +2590,7 @@ spec:
                           minLength: 1
                         maxItems: 64
                       metadata:
-                        description: Metadata that a volume must have in Cinder, all entries.
+                        description: A volume must have all of these metadata entries in Cinder.
                         type: object
                         additionalProperties:
                           type: string
@@ -2564,21 +2598,20 @@ spec:
                         maxProperties: 32
                       persistentVolumeClaims:
                         description: Volumes of bound PersistentVolumeClaims in this namespace (driver
-                          cinder.csi.openstack.org). Only the first 5000 matching claims, by name, are
-                          used.
+                          cinder.csi.openstack.org). Only the first 5000 matching PVCs, by name, are used.
                         type: object
                         required:
                         - matchLabels
                         properties:
                           matchLabels:
-                            description: Labels that a claim must have, all of them.
+                            description: A PVC must have all of these labels.
                             type: object
                             additionalProperties:
                               type: string
                               maxLength: 63
                             maxProperties: 32
                             x-kubernetes-validations:
-                            - message: set at least one label; an empty map would match no or all claims
+                            - message: set at least one label; an empty map would match no or all PVCs
                                 by mistake
                               rule: self.size() > 0
                       servers:
@@ -2586,7 +2619,7 @@ spec:
                         type: object
                         properties:
                           ids:
-                            description: Ids (UUIDs) of servers in Nova.
+                            description: IDs (UUIDs) of servers in Nova.
                             type: array
                             items:
                               type: string
@@ -2605,7 +2638,7 @@ spec:
                               minLength: 1
                             maxItems: 64
                           metadata:
-                            description: Metadata that a server must have in Nova, all entries.
+                            description: A server must have all of these metadata entries in Nova.
                             type: object
                             additionalProperties:
                               type: string
@@ -2627,7 +2660,7 @@ spec:
               maxVolumes:
                 description: Maximum number of volumes to back up, as a protection against a selector
                   that matches far too many. Volumes that already have backups of this policy come first,
-                  then the others by id. Condition Ready says how many are left out.
+                  then the others by ID. Condition Ready says how many are left out.
                 type: integer
                 format: int64
                 default: 1000
@@ -2674,9 +2707,9 @@ spec:
                         - cloudName
                         properties:
                           secretName:
-                            description: Name of a Secret in this namespace. Its key clouds.yaml has the
-                              credentials, in the format of all OpenStack clients. For a private certificate
-                              authority it also has the key cacert (PEM).
+                            description: Name of a Secret in this namespace that has the OpenStack credentials
+                              under the key clouds.yaml, in the standard format. For a private certificate
+                              authority, add its certificate (PEM) under the key cacert.
                             type: string
                             maxLength: 253
                             x-kubernetes-validations:
@@ -2693,9 +2726,9 @@ spec:
                               rule: self.matches(r'^[^ ]+$')
                           nodesCloudName:
                             description: Name of a second entry in the same clouds.yaml, for the project
-                              of the cluster's nodes. Set it if the volumes are in another project and
-                              should be used as devices. The temporary or new volume is then moved there
-                              while it is attached.
+                              of the cluster's nodes. Set it to use the Device transport for volumes in
+                              another project. The temporary or new volume is then transferred to the
+                              nodes' project while it is attached.
                             type: string
                             maxLength: 253
                             x-kubernetes-validations:
@@ -2735,7 +2768,7 @@ spec:
                         - Retain
                         - Delete
                       timeouts:
-                        description: Time limits of the steps.
+                        description: Timeouts of the individual steps, for example 90s, 15m or 1h30m.
                         type: object
                         default:
                           snapshot: 10m
@@ -2745,7 +2778,7 @@ spec:
                           attach: 5m
                         properties:
                           snapshot:
-                            description: For Cinder to take the snapshot.
+                            description: Timeout for Cinder to take the snapshot.
                             type: string
                             default: 10m
                             maxLength: 24
@@ -2757,7 +2790,7 @@ spec:
                                 * int('0' + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0'
                                 + self.find('[0-9]+w').replace('w', ''))].all(s, s >= 1 && s <= 2592000)
                           clone:
-                            description: For Cinder to create the temporary volume of a backup.
+                            description: Timeout for Cinder to create the temporary volume of a backup.
                             type: string
                             default: 1h
                             maxLength: 24
@@ -2769,8 +2802,8 @@ spec:
                                 * int('0' + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0'
                                 + self.find('[0-9]+w').replace('w', ''))].all(s, s >= 1 && s <= 2592000)
                           image:
-                            description: For Cinder to copy the volume into the temporary image, or for
-                              a restore out of it.
+                            description: Timeout for Cinder to copy the volume into the temporary Glance
+                              image or, in a restore, out of it.
                             type: string
                             default: 6h
                             maxLength: 24
@@ -2794,8 +2827,8 @@ spec:
                                 * int('0' + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0'
                                 + self.find('[0-9]+w').replace('w', ''))].all(s, s >= 1 && s <= 2592000)
                           attach:
-                            description: For a Job with a device to start. After that, transport Auto
-                              continues through Glance.
+                            description: Timeout for a Job with an attached device to start. After it,
+                              the transport Auto falls back to Glance.
                             type: string
                             default: 5m
                             maxLength: 24
@@ -2807,7 +2840,7 @@ spec:
                                 * int('0' + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0'
                                 + self.find('[0-9]+w').replace('w', ''))].all(s, s >= 1 && s <= 2592000)
                       retryLimit:
-                        description: How often a failed step is repeated before the phase becomes Failed.
+                        description: Number of retries of a failed step before the phase becomes Failed.
                           Outages do not count.
                         type: integer
                         format: int64
@@ -2815,9 +2848,9 @@ spec:
                         maximum: 100
                         minimum: 0
                       incremental:
-                        description: Auto stores only what has changed since the newest usable backup
-                          of the same volume that this site has in the bank, if there is one. Each backup
-                          can still be restored by itself, and any can be deleted. Full stores everything
+                        description: Auto creates an incremental backup, which stores only the changes
+                          since this site's newest usable backup of the volume, if there is one. Every
+                          backup can still be restored or deleted independently. Full stores all data
                           again.
                         type: string
                         default: Auto
@@ -2825,10 +2858,11 @@ spec:
                         - Auto
                         - Full
                       transport:
-                        description: How the volume is read. Device attaches a copy of it to a Job. Raw
-                          and Vdi copy it into a Glance image of that format; Vdi has only used data.
-                          Glance chooses between these two. Auto uses Device, unless that is impossible;
-                          status.noDevice then says why. Qcow2 is deprecated and means Glance.
+                        description: How the volume is read. Device attaches a copy of the volume to a
+                          Job. Raw and Vdi copy it into a Glance image of that format, and a Vdi image
+                          contains only used data. Glance chooses between Raw and Vdi. Auto uses Device
+                          if possible and otherwise Glance, with the reason in status.noDevice. Qcow2
+                          is deprecated and means Glance.
                         type: string
                         default: Auto
                         enum:
@@ -2839,12 +2873,12 @@ spec:
                         - Vdi
                         - Qcow2
                       encryptedVolumes:
-                        description: What to do with a volume that Cinder encrypts. Reencrypt reads its
-                          plain text from a device, and encrypts it with the bank's key. EscrowKey copies
-                          the ciphertext through Glance, and stores the volume's key from the key manager
-                          (Barbican) with it, encrypted with the bank's key. Both need a bank with encryption,
-                          and anyone who has the bank's key can restore the volume at any site. Refuse
-                          fails before anything is created.
+                        description: How to back up a volume that Cinder encrypts. Reencrypt reads the
+                          plaintext from a device and encrypts it with the bank's encryption key. EscrowKey
+                          copies the ciphertext through Glance, and stores the volume's key from the key
+                          manager (Barbican) with it, encrypted with the bank's key. Both require an encrypted
+                          bank, and anyone who has the bank's key can restore the volume at any site.
+                          With Refuse, the backup fails before anything is created.
                         type: string
                         default: Reencrypt
                         enum:
@@ -2863,9 +2897,9 @@ spec:
                         - message: a tag's name must have 1 to 63 characters
                           rule: self.all(key, key.size() >= 1 && key.size() <= 63)
                       hooks:
-                        description: 'Commands that run in Pods of this namespace: in this order before
-                          the snapshots, and in reverse order after them. They run once for a set. The
-                          namespace and the Pods must allow it; see docs/servers.md.'
+                        description: Commands that run in Pods of this namespace, in the listed order
+                          before the snapshots and in reverse order after them. They run once per set.
+                          The namespace and the Pods must allow hooks; see docs/hooks.md.
                         type: array
                         items:
                           description: Commands that run in Pods before and after the snapshots.
@@ -2875,21 +2909,22 @@ spec:
                           - podSelector
                           properties:
                             name:
-                              description: Name of the hook, for messages.
+                              description: Name of the hook, which is shown in messages.
                               type: string
                               maxLength: 63
                               x-kubernetes-validations:
                               - message: must be a name of lower-case letters, digits and -, such as shop-1
                                 rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?$')
                             podSelector:
-                              description: The hook runs in all running Pods with these labels at once,
-                                when all can take part. There must be 1 to 16.
+                              description: Selects the Pods in which the hook runs. It must match 1 to
+                                16 running Pods. The hook starts in all of them in parallel, once all
+                                of them are able to run it.
                               type: object
                               required:
                               - matchLabels
                               properties:
                                 matchLabels:
-                                  description: Labels that a Pod must have, all of them.
+                                  description: A Pod must have all of these labels.
                                   type: object
                                   additionalProperties:
                                     type: string
@@ -2899,36 +2934,38 @@ spec:
                                   - message: set at least one label; an empty map would match all Pods
                                     rule: self.size() > 0
                             container:
-                              description: The container. The Pod's annotation cinderbank.io/hook-containers
-                                must list it. Defaults to the first one there.
+                              description: Container in which the hook runs. It must be listed in the
+                                Pod's annotation cinderbank.io/hook-containers, and defaults to the first
+                                container listed there.
                               type: string
                               maxLength: 63
                               x-kubernetes-validations:
                               - message: must be a name of lower-case letters, digits and -, such as shop-1
                                 rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?$')
                             before:
-                              description: Runs with `sh -ec` before the snapshots. Take passwords from
-                                the container's environment or files.
+                              description: Command that runs with `sh -ec` before the snapshots. Read
+                                passwords from the container's environment or files.
                               type: string
                               maxLength: 2048
                               minLength: 1
                             readyLine:
-                              description: For a lock that ends with its session. The snapshots begin
-                                when `before` prints this line. It must keep running until its standard
-                                input is closed after the snapshots, and then exit with 0.
+                              description: If set, the snapshots begin when `before` prints this line.
+                                Use it for a database lock that is released when its session ends. The
+                                command must keep running until its standard input is closed after the
+                                snapshots, and then exit with code 0.
                               type: string
                               maxLength: 255
                               x-kubernetes-validations:
                               - message: must be one line of ASCII
                                 rule: self.matches(r'^[ -~]+$')
                             after:
-                              description: Runs with `sh -ec` after the snapshots, also if `before` failed.
-                                It is tried three times.
+                              description: Command that runs with `sh -ec` after the snapshots, even if
+                                `before` failed. It is tried up to three times.
                               type: string
                               maxLength: 2048
                               minLength: 1
                             timeout:
-                              description: Time limit for each command.
+                              description: Timeout for each command.
                               type: string
                               default: 30s
                               maxLength: 24
@@ -2940,8 +2977,9 @@ spec:
                                   * int('0' + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0'
                                   + self.find('[0-9]+w').replace('w', ''))].all(s, s >= 1 && s <= 2592000)
                             maxFreeze:
-                              description: This long after `before` the container thaws by itself, also
-                                without the operator. That counts as an error.
+                              description: Maximum time that the application stays frozen after `before`.
+                                The container then thaws it automatically, even if the operator is down.
+                                This counts as a hook error.
                               type: string
                               default: 2m
                               maxLength: 24
@@ -2953,8 +2991,9 @@ spec:
                                   * int('0' + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0'
                                   + self.find('[0-9]+w').replace('w', ''))].all(s, s >= 1 && s <= 2592000)
                             onError:
-                              description: 'Fail: the backups of the set fail. Continue: they are made,
-                                and their condition Consistent is False.'
+                              description: What happens if the hook fails. With Fail, the backups of the
+                                set fail. With Continue, they are created, and their condition Consistent
+                                is False.
                               type: string
                               default: Fail
                               enum:
@@ -2967,7 +3006,7 @@ spec:
                             rule: has(self.before) || !has(self.readyLine)
                         maxItems: 8
                         x-kubernetes-validations:
-                        - message: each hook needs a name of its own
+                        - message: each hook needs a unique name
                           rule: self.all(a, self.exists_one(b, a.name == b.name))
                       copies:
                         description: 'Deprecated: use spec.copyTo of the BackupBank. Other banks that
@@ -3005,8 +3044,9 @@ spec:
                               - Allowed
                         maxItems: 8
               retention:
-                description: 'Which backups are kept. Unset: all good ones, and the newest 3 failed ones
-                  of each volume.'
+                description: Retention rules, which apply to each volume separately. A good backup is
+                  kept if any keep rule matches it, or if there are no keep rules. If unset, all good
+                  backups and the newest 3 failed backups of each volume are kept.
                 type: object
                 default:
                   minGood: 1
@@ -3020,34 +3060,33 @@ spec:
                     maximum: 10000
                     minimum: 0
                   keepHourly:
-                    description: Keeps the newest backup of each hour, for this many hours that have one.
+                    description: Keeps the newest backup of each of the last N hours that have a backup.
                       Hours, days, weeks, months and years follow spec.timeZone.
                     type: integer
                     format: int64
                     maximum: 10000
                     minimum: 0
                   keepDaily:
-                    description: Keeps the newest backup of each day, for this many days that have one.
+                    description: Keeps the newest backup of each of the last N days that have a backup.
                     type: integer
                     format: int64
                     maximum: 10000
                     minimum: 0
                   keepWeekly:
-                    description: Keeps the newest backup of each week, for this many weeks that have one.
+                    description: Keeps the newest backup of each of the last N weeks that have a backup.
                       Weeks begin on Monday.
                     type: integer
                     format: int64
                     maximum: 10000
                     minimum: 0
                   keepMonthly:
-                    description: Keeps the newest backup of each month, for this many months that have
-                      one.
+                    description: Keeps the newest backup of each of the last N months that have a backup.
                     type: integer
                     format: int64
                     maximum: 10000
                     minimum: 0
                   keepYearly:
-                    description: Keeps the newest backup of each year, for this many years that have one.
+                    description: Keeps the newest backup of each of the last N years that have a backup.
                     type: integer
                     format: int64
                     maximum: 10000
@@ -3062,9 +3101,9 @@ spec:
                     - message: must be an age in h, d, w, mo (months) and y, such as 36h, 90d or 1y6mo
                       rule: self.matches(r'^([1-9][0-9]{0,3}(h|d|w|mo|y)){1,5}$')
                   minGood:
-                    description: Always keeps this many of the newest good backups, whatever the keep
-                      rules say. A backup is good if it is Completed, is present in the bank, and no check
-                      has found damage.
+                    description: Always keeps this many of the newest good backups, regardless of the
+                      keep rules. A backup is good if it is Completed, is present in the bank, and no
+                      check has found damage.
                     type: integer
                     format: int64
                     default: 1
@@ -3080,57 +3119,62 @@ spec:
                     maximum: 1000
                     minimum: 0
                   maxDeletesPerRun:
-                    description: 'Maximum number of VolumeBackups to delete between two runs. Failed ones
-                      are deleted first, then the oldest. Unset: twice the number of volumes with backups,
-                      at least 10.'
+                    description: Maximum number of VolumeBackups to delete between two runs. Failed ones
+                      are deleted first, then the oldest. Defaults to twice the number of volumes with
+                      backups, and at least 10.
                     type: integer
                     format: int64
                     maximum: 10000
                     minimum: 0
                   dryRun:
-                    description: Deletes nothing; status.retention.preview shows what would be deleted.
+                    description: If true, retention deletes nothing, and status.retention.preview shows
+                      what it would delete.
                     type: boolean
                   includeReplaced:
-                    description: 'If true, the backups of a volume and of the restored one that has replaced
-                      it are one history, which the rules thin out. Otherwise all backups of the old volume
-                      stay: after a rollback they are the only copy of its later data.'
+                    description: If true, the retention rules treat the backups of a volume and of the
+                      restored volume that replaced it as one history. Otherwise all backups of the old
+                      volume are kept, because after a rollback they are the only backups of its later
+                      data.
                     type: boolean
                   adopt:
-                    description: 'Makes VolumeBackups of the backups in status.earlierBackups. The bank
-                      does not know which of them had spec.hold. Keep: retention deletes no adopted backup,
-                      so that you can hold them again. Prune: the rules apply to them. Unset: none is
-                      adopted, and those that were are kept. Prune also takes over VolumeBackups that
-                      were restored with their status. Neither has an effect while another cluster is
-                      active under the site''s name.'
+                    description: Creates VolumeBackups for the backups in status.earlierBackups. The bank
+                      does not record which of them had spec.hold. With Keep, retention does not delete
+                      adopted backups, so that you can set spec.hold again. With Prune, the retention
+                      rules apply to them, and the policy also takes over VolumeBackup objects that were
+                      restored with their status. If unset, nothing is adopted, and previously adopted
+                      backups are kept. The field has no effect while another cluster is active under
+                      the same site name.
                     type: string
                     enum:
                     - Keep
                     - Prune
                   expireGoneAfter:
-                    description: 'Deletes all backups of a volume once Cinder has not had it for this
-                      long, for example 90d or 6mo. Held ones stay, and so do all if its claim or name
-                      now has a volume that was not restored from it. Unset: they stay.'
+                    description: Deletes all backups of a volume after it has been missing from Cinder
+                      for this long, for example 90d or 6mo. Backups with spec.hold are kept. All backups
+                      are kept if the volume's PVC or name belongs to a new volume that was not restored
+                      from it. If unset, the last backups of a deleted volume do not expire.
                     type: string
                     maxLength: 30
                     x-kubernetes-validations:
                     - message: must be an age in h, d, w, mo (months) and y, such as 36h, 90d or 1y6mo
                       rule: self.matches(r'^([1-9][0-9]{0,3}(h|d|w|mo|y)){1,5}$')
               repeat:
-                description: 'How failed backups are repeated. Unset: three times, after 10, 40 and 160
-                  minutes. The volumes of a server, or all if there are hooks, are repeated together.'
+                description: How failed backups are retried before the next run. By default they are retried
+                  three times, after 10, 40 and 160 minutes. The volumes of a server are retried together.
+                  If the policy has hooks, all volumes are.
                 type: object
                 properties:
                   limit:
-                    description: Maximum number of repeats after each run; 0 for none. Each runs the hooks
-                      again.
+                    description: Maximum number of retries after each run. The value 0 disables retries.
+                      Each retry runs the hooks again.
                     type: integer
                     format: int64
                     default: 3
                     maximum: 6
                     minimum: 0
                   delay:
-                    description: Wait between a failure and the first repeat. Each further wait is four
-                      times as long.
+                    description: Delay between a failure and the first retry. Each further delay is four
+                      times as long as the previous one.
                     type: string
                     default: 10m
                     maxLength: 24
@@ -3142,13 +3186,15 @@ spec:
                         + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
                         ''))].all(s, s >= 1 && s <= 2592000)
               drill:
-                description: 'Restore drills: regularly, a backup of each volume is restored into a scratch
-                  volume, compared and deleted there. See docs/verification.md.'
+                description: Schedules drills (restore tests). A drill restores a backup of each volume
+                  into a scratch volume, compares it with the backup, and deletes the scratch volume.
+                  See docs/verification.md.
                 type: object
                 properties:
                   interval:
-                    description: Least time between the backups of a volume that are drilled. The newest
-                      good backup is drilled if the last drilled one is older by this much.
+                    description: Minimum time between two drilled backups of a volume. A drill tests the
+                      newest good backup when it is at least this much newer than the last backup that
+                      was tested.
                     type: string
                     default: 168h
                     maxLength: 24
@@ -3160,16 +3206,16 @@ spec:
                         + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
                         ''))].all(s, s >= 1 && s <= 2592000)
                   maxConcurrent:
-                    description: Maximum number of drills of this policy that run at once. They use the
-                      same transfer slots of the operator as backups.
+                    description: Maximum number of drills of this policy that run concurrently. They use
+                      the same transfer slots of the operator as backups.
                     type: integer
                     format: int64
                     default: 1
                     maximum: 100
                     minimum: 1
                   volumeType:
-                    description: Volume type of the scratch volumes; an encrypted one needs devices. Defaults
-                      to the type of the volume.
+                    description: Volume type of the scratch volumes. An encrypted type requires the Device
+                      transport. Defaults to the type of the backed-up volume.
                     type: string
                     maxLength: 255
                     minLength: 1
@@ -3187,23 +3233,23 @@ spec:
                     maximum: 1000000
                     minimum: 1
                   successfulHistoryLimit:
-                    description: 'Deprecated: without it the last drill of each volume is kept. Number
-                      of passed drills to keep of each volume.'
+                    description: 'Deprecated: remove it to keep the last drill of each volume. Number
+                      of passed drills to keep per volume.'
                     type: integer
                     format: int64
                     maximum: 100
                     minimum: 1
                   failedHistoryLimit:
-                    description: 'Deprecated: without it the last drill of each volume is kept. Number
-                      of drills that could not run to keep of each volume; 3 if every is set.'
+                    description: 'Deprecated: remove it to keep the last drill of each volume. Number
+                      of drills that could not run to keep per volume. Defaults to 3 if `every` is set.'
                     type: integer
                     format: int64
                     maximum: 100
                     minimum: 0
               restore:
-                description: 'How a new PersistentVolumeClaim is filled whose dataSourceRef names this
-                  policy. Unset: from the newest backup of a claim with its namespace and name, of any
-                  site. See docs/kubernetes-volumes.md.'
+                description: How to populate a new PVC whose dataSourceRef names this policy. By default
+                  it is populated from the newest backup of a PVC with the same namespace and name, from
+                  any site. See docs/restore-pvc.md.
                 type: object
                 properties:
                   bankRef:
@@ -3221,14 +3267,15 @@ spec:
                             openstack
                           rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?([.][a-z0-9]([a-z0-9-]*[a-z0-9])?)*$')
                   site:
-                    description: Only backups that this site wrote. Defaults to any site.
+                    description: Selects only backups that this site wrote. Defaults to any site.
                     type: string
                     maxLength: 63
                     x-kubernetes-validations:
                     - message: must be a short name of lower-case letters, digits and -, such as paris-1
                       rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?$')
                   asOf:
-                    description: The snapshot must not be later than this. Defaults to the present time.
+                    description: Selects the newest backup whose snapshot was taken at or before this
+                      time. Defaults to the current time.
                     type: string
                     format: date-time
                   mappings:
@@ -3236,7 +3283,8 @@ spec:
                     type: object
                     properties:
                       volumeType:
-                        description: 'Old volume type to new one, for example ssd: nvme.'
+                        description: 'Maps original volume types to those of this site, for example ssd:
+                          nvme.'
                         type: object
                         additionalProperties:
                           type: string
@@ -3247,7 +3295,8 @@ spec:
                         - message: a name must have 1 to 255 characters
                           rule: self.all(key, key.size() >= 1 && key.size() <= 255)
                       availabilityZone:
-                        description: 'Old availability zone to new one, for example az1: nova.'
+                        description: 'Maps original availability zones to those of this site, for example
+                          az1: nova.'
                         type: object
                         additionalProperties:
                           type: string
@@ -3258,7 +3307,8 @@ spec:
                         - message: a name must have 1 to 255 characters
                           rule: self.all(key, key.size() >= 1 && key.size() <= 255)
                       storageClass:
-                        description: 'Old StorageClass of the claim to new one, for example fast: premium.'
+                        description: 'Maps original StorageClasses to those of this cluster, for example
+                          fast: premium.'
                         type: object
                         additionalProperties:
                           type: string
@@ -3269,15 +3319,15 @@ spec:
                         - message: a name must have 1 to 255 characters
                           rule: self.all(key, key.size() >= 1 && key.size() <= 255)
                   emptyIfNone:
-                    description: Gives a claim an empty volume if the bank has no backup of it. Without
-                      it such a claim stays Pending.
+                    description: Gives a PVC an empty volume if the bank has no backup of it. If unset,
+                      such a PVC stays Pending.
                     type: object
                     required:
                     - bankID
                     properties:
                       bankID:
-                        description: status.bankID of the BackupBank. A wrong bucket or prefix has no
-                          backups either, so no other bank proves it.
+                        description: The expected status.bankID of the BackupBank. It prevents a wrong
+                          bucket or prefix, which has no backups either, from resulting in an empty volume.
                         type: string
                         maxLength: 64
                         minLength: 1
@@ -3302,7 +3352,7 @@ spec:
                 - groupID
                 properties:
                   groupID:
-                    description: Id (UUID) of the group in Cinder. A run backs up the volumes that the
+                    description: ID (UUID) of the group in Cinder. A run backs up the volumes that the
                       group has at that time.
                     type: string
                     maxLength: 36
@@ -3310,9 +3360,9 @@ spec:
                     - message: must be a group's UUID as shown by `openstack volume group list`
                       rule: self.matches(r'^[0-9a-fA-F]{8}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{12}$')
                   consistency:
-                    description: Whether the backups must be of one moment, which only hooks can achieve.
-                      With Declared or Required and without hooks the backups are made, and the policy
-                      is not Ready. Condition OneMoment has the result.
+                    description: Whether the backups must capture the same point in time, which requires
+                      hooks. If it is Declared or Required and there are no hooks, the backups are still
+                      created, but the policy is not Ready. The condition OneMoment shows the result.
                     type: string
                     default: Preferred
                     enum:
@@ -3327,8 +3377,8 @@ spec:
                 - schedule
                 properties:
                   schedule:
-                    description: Schedule like spec.schedule. spec.timeZone, spec.jitter and spec.suspend
-                      apply to it.
+                    description: Cron schedule in the format of spec.schedule. spec.timeZone, spec.jitter
+                      and spec.suspend apply to it.
                     type: string
                     maxLength: 128
                     minLength: 1
@@ -3342,8 +3392,8 @@ spec:
                     - Sample
                     - Full
                   samplePercent:
-                    description: 'For level Sample: the share of chunks that each BankCheck reads. Each
-                      continues where the last one ended.'
+                    description: Percentage of chunks that each BankCheck reads at level Sample. Each
+                      continues where the previous one ended.
                     type: integer
                     format: int64
                     maximum: 100
@@ -3364,12 +3414,13 @@ spec:
                     maximum: 100
                     minimum: 0
                 x-kubernetes-validations:
-                - message: samplePercent goes with level Sample, and only with it
+                - message: samplePercent is required with level Sample, and not allowed otherwise
                   rule: has(self.samplePercent) == (!has(self.level) || self.level == 'Sample')
               concurrencyPolicy:
-                description: 'Deprecated: without it a run skips a volume whose earlier backup is still
-                  running, as with Forbid. Allow creates another backup, and Replace also cancels the
-                  earlier one; both skip a volume with 10 running backups. It has no effect with group.'
+                description: 'Deprecated: remove it to get the behavior of Forbid, which skips a volume
+                  whose previous backup is still running. Allow creates another backup, and Replace also
+                  cancels the previous one. Both skip a volume with 10 running backups. The field has
+                  no effect with group.'
                 type: string
                 enum:
                 - Allow
@@ -3379,7 +3430,7 @@ spec:
             - message: set exactly one of selector and group
               rule: '[has(self.selector), has(self.group)].filter(one, one).size() == 1'
           status:
-            description: What the operator found and did; written by the operator only.
+            description: The state of the policy. Only the operator writes it.
             type: object
             properties:
               observedGeneration:
@@ -3390,14 +3441,15 @@ spec:
               conditions:
                 description: Ready is True if the policy works as specified. RPOMet is True if the newest
                   good backup of every volume is younger than spec.rpo. RetentionApplied is True if all
-                  backups that should be deleted are deleted. BackupsMade is present, and False, only
-                  if the last run could not create all its backups. Drilled is True if the last drill
-                  of each volume got every byte back. BackupsSucceeded is False if the last backup of
-                  a volume failed, is Stalled or is lost. Consistent, only with hooks, is True if the
-                  newest good backups of all volumes are of one freeze.
+                  expired backups have been deleted. BackupsMade is present, and False, only if the last
+                  run could not create all its backups. Drilled is True if the last drill of each volume
+                  restored identical data. BackupsSucceeded is False if the last backup of a volume failed,
+                  is Stalled or is lost. Consistent is present only with hooks, and is True if the newest
+                  good backups of all volumes were taken during the same freeze.
                 type: array
                 items:
-                  description: One statement about the object. `kubectl wait` and GitOps tools read it.
+                  description: A standard Kubernetes condition, which `kubectl wait` and GitOps tools
+                    can read.
                   type: object
                   required:
                   - type
@@ -3407,23 +3459,24 @@ spec:
                   - lastTransitionTime
                   properties:
                     type:
-                      description: 'What the condition is about: Ready, Reconciling, Stalled and others.'
+                      description: Type of the condition, such as Ready, Reconciling or Stalled.
                       type: string
                       maxLength: 316
                     status:
-                      description: True, False or Unknown.
+                      description: 'Status of the condition: True, False or Unknown.'
                       type: string
                       enum:
                       - 'True'
                       - 'False'
                       - Unknown
                     reason:
-                      description: One stable CamelCase word that says why. A script may compare it.
+                      description: Machine-readable reason in CamelCase. It is stable, so scripts can
+                        rely on it.
                       type: string
                       maxLength: 1024
                       minLength: 1
                     message:
-                      description: An explanation for people, with what to do. The wording may change
+                      description: Human-readable explanation, including what to do. The wording may change
                         in any release.
                       type: string
                       maxLength: 32768
@@ -3472,7 +3525,8 @@ spec:
                 - time
                 properties:
                   time:
-                    description: The scheduled time of the run; for a trigger the time when it was seen.
+                    description: Scheduled time of the run, or the time at which the operator saw the
+                      trigger.
                     type: string
                     format: date-time
                   trigger:
@@ -3480,22 +3534,22 @@ spec:
                     type: string
                     maxLength: 256
                   repeat:
-                    description: True if it only repeats failed backups.
+                    description: True if the run only retries failed backups.
                     type: boolean
               scheduledUntil:
                 description: All scheduled times up to this one were run, missed or suspended.
                 type: string
                 format: date-time
               observedSchedule:
-                description: The schedule and time zone for which scheduledUntil holds.
+                description: The schedule and time zone that scheduledUntil refers to.
                 type: string
                 maxLength: 256
               lastRepeatTime:
-                description: When failed backups of the last run were last repeated.
+                description: When the failed backups of the last run were last retried.
                 type: string
                 format: date-time
               nextRepeatTime:
-                description: When failed backups are repeated next.
+                description: When failed backups will be retried next.
                 type: string
                 format: date-time
               deletedInRun:
@@ -3514,7 +3568,8 @@ spec:
                 format: int64
                 minimum: 0
               volumes:
-                description: Some of the selected volumes, those with the oldest recovery point first.
+                description: A partial list of the selected volumes, beginning with the oldest recovery
+                  point.
                 type: array
                 items:
                   description: A volume that the policy selects.
@@ -3523,7 +3578,7 @@ spec:
                   - volumeID
                   properties:
                     volumeID:
-                      description: Id of the volume in Cinder.
+                      description: ID of the volume in Cinder.
                       type: string
                       maxLength: 64
                       pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
@@ -3532,7 +3587,8 @@ spec:
                       type: string
                       maxLength: 255
                     recoveryPoint:
-                      description: Snapshot time of its newest good backup; unset if it has none.
+                      description: Snapshot time of the newest good backup of the volume. Unset if it
+                        has none.
                       type: string
                       format: date-time
                     createdTime:
@@ -3541,12 +3597,14 @@ spec:
                       format: date-time
                 maxItems: 20
               oldestRecoveryPoint:
-                description: 'The time from which spec.rpo counts for the worst volume. For one without
-                  a backup: when it, or the policy, was created.'
+                description: The oldest recovery point among the selected volumes, which is compared with
+                  spec.rpo. For a volume without a backup, the creation time of the volume or of the policy
+                  is used.
                 type: string
                 format: date-time
               lostVolumes:
-                description: Some of the volumes that have dropped out of the selection and still exist.
+                description: A partial list of the volumes that have stopped matching the selector but
+                  still exist.
                 type: array
                 items:
                   description: A volume that the policy selects.
@@ -3555,7 +3613,7 @@ spec:
                   - volumeID
                   properties:
                     volumeID:
-                      description: Id of the volume in Cinder.
+                      description: ID of the volume in Cinder.
                       type: string
                       maxLength: 64
                       pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
@@ -3564,7 +3622,8 @@ spec:
                       type: string
                       maxLength: 255
                     recoveryPoint:
-                      description: Snapshot time of its newest good backup; unset if it has none.
+                      description: Snapshot time of the newest good backup of the volume. Unset if it
+                        has none.
                       type: string
                       format: date-time
                     createdTime:
@@ -3573,8 +3632,8 @@ spec:
                       format: date-time
                 maxItems: 20
               releasedVolumeIDs:
-                description: 'Volumes that have left the selection on purpose: by exclude, an edit of
-                  the selector, or a restore.'
+                description: Volumes that were deliberately removed from the selection by exclude, a change
+                  of the selector, or a restore.
                 type: array
                 items:
                   type: string
@@ -3582,7 +3641,8 @@ spec:
                   pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
                 maxItems: 10000
               observedSelector:
-                description: Digest of spec.selector without exclude, to notice an edit.
+                description: Digest of spec.selector without exclude, which the operator uses to detect
+                  changes.
                 type: string
                 maxLength: 64
               retention:
@@ -3597,13 +3657,14 @@ spec:
                     format: int64
                     minimum: 0
                   toDelete:
-                    description: Number of VolumeBackups to delete; with dryRun, that would be deleted.
+                    description: Number of VolumeBackups that will be deleted or, with dryRun, that would
+                      be deleted.
                     type: integer
                     format: int64
                     minimum: 0
                   preview:
-                    description: 'Some of the VolumeBackups: first those to delete, the oldest first,
-                      then the newest of those that are kept.'
+                    description: A partial list of the retention decisions. It begins with the VolumeBackups
+                      to delete, oldest first, followed by the newest ones that are kept.
                     type: array
                     items:
                       description: The decision of retention about one backup.
@@ -3623,14 +3684,15 @@ spec:
                               openstack
                             rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?([.][a-z0-9]([a-z0-9-]*[a-z0-9])?)*$')
                         recoveryPoint:
-                          description: When its snapshot was taken.
+                          description: Snapshot time of the backup.
                           type: string
                           format: date-time
                         kept:
                           description: True if the backup is kept.
                           type: boolean
                         why:
-                          description: Why it is kept or deleted; docs/policies.md explains the values.
+                          description: Why the backup is kept or deleted. docs/reference/policies.md explains
+                            the values.
                           type: array
                           items:
                             type: string
@@ -3648,40 +3710,40 @@ spec:
                     format: int64
                     minimum: 0
               earlierBackups:
-                description: Backups of this policy in the bank that have no VolumeBackup. Unset if there
-                  is none.
+                description: Backups of this policy in the bank that have no VolumeBackup, for example
+                  because the cluster was rebuilt. Unset if there are none.
                 type: object
                 required:
                 - count
                 properties:
                   count:
-                    description: Number of those that this policy has made. spec.retention.adopt makes
-                      VolumeBackups of them.
+                    description: Number of such backups that this policy created. spec.retention.adopt
+                      creates VolumeBackups for them.
                     type: integer
                     format: int64
                     minimum: 0
                   volumes:
-                    description: Number of volumes that they are of.
+                    description: Number of volumes that these backups belong to.
                     type: integer
                     format: int64
                     minimum: 0
                   oldestTime:
-                    description: Snapshot time of the oldest one.
+                    description: Snapshot time of the oldest of these backups.
                     type: string
                     format: date-time
                   newestTime:
-                    description: Snapshot time of the newest one.
+                    description: Snapshot time of the newest of these backups.
                     type: string
                     format: date-time
                   unproven:
-                    description: Number of others that may be of this policy, but do not show it. They
-                      are never adopted.
+                    description: Number of other backups that may belong to this policy, but do not record
+                      it. They are never adopted.
                     type: integer
                     format: int64
                     minimum: 0
               goneVolumes:
-                description: 'Only with spec.retention.expireGoneAfter: the volumes whose backups will
-                  expire.'
+                description: Volumes that are missing from Cinder and whose backups will expire. Set only
+                  with spec.retention.expireGoneAfter.
                 type: array
                 items:
                   description: A volume with backups of this policy that Cinder does not have any more.
@@ -3691,19 +3753,19 @@ spec:
                   - sinceTime
                   properties:
                     volumeID:
-                      description: Id that the volume had in Cinder.
+                      description: ID that the volume had in Cinder.
                       type: string
                       maxLength: 64
                       pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
                     sinceTime:
-                      description: When Cinder first said so. spec.retention.expireGoneAfter counts from
-                        here.
+                      description: When Cinder first reported the volume as missing. spec.retention.expireGoneAfter
+                        counts from this time.
                       type: string
                       format: date-time
                 maxItems: 2000
               unprotected:
-                description: Volumes of the project that no policy of this namespace backs up. Only the
-                  first policy, by name, of those with the same cloud credentials reports them.
+                description: Volumes of the project that no policy in this namespace backs up. If several
+                  policies use the same cloud credentials, only the first one by name reports them.
                 type: object
                 required:
                 - count
@@ -3714,7 +3776,7 @@ spec:
                     format: int64
                     minimum: 0
                   volumes:
-                    description: Some of these volumes, sorted by id.
+                    description: A partial list of these volumes, sorted by ID.
                     type: array
                     items:
                       description: A volume that the policy selects.
@@ -3723,7 +3785,7 @@ spec:
                       - volumeID
                       properties:
                         volumeID:
-                          description: Id of the volume in Cinder.
+                          description: ID of the volume in Cinder.
                           type: string
                           maxLength: 64
                           pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
@@ -3732,7 +3794,8 @@ spec:
                           type: string
                           maxLength: 255
                         recoveryPoint:
-                          description: Snapshot time of its newest good backup; unset if it has none.
+                          description: Snapshot time of the newest good backup of the volume. Unset if
+                            it has none.
                           type: string
                           format: date-time
                         createdTime:
@@ -3741,24 +3804,24 @@ spec:
                           format: date-time
                     maxItems: 20
               drills:
-                description: 'Deprecated: use condition Drilled. Numbers of the drills of spec.drill.'
+                description: 'Deprecated: use condition Drilled. Counts of the drills of spec.drill.'
                 type: object
                 required:
                 - working
                 - waiting
                 properties:
                   working:
-                    description: Drills that run.
+                    description: Number of running drills.
                     type: integer
                     format: int64
                     minimum: 0
                   waiting:
-                    description: Drills that are due and wait for their turn.
+                    description: Number of drills that are due and queued.
                     type: integer
                     format: int64
                     minimum: 0
                   foundDifferent:
-                    description: Drills that have found a difference.
+                    description: Number of drills that found a difference.
                     type: integer
                     format: int64
                     minimum: 0
@@ -3772,7 +3835,7 @@ spec:
                     type: string
                     format: date-time
                   lastRunTime:
-                    description: Scheduled time of the last ones.
+                    description: Scheduled time of the last BankChecks.
                     type: string
                     format: date-time
                   runs:
@@ -3790,7 +3853,7 @@ spec:
                     type: string
                     format: date-time
                   observedSchedule:
-                    description: The schedule and time zone for which scheduledUntil holds.
+                    description: The schedule and time zone that scheduledUntil refers to.
                     type: string
                     maxLength: 256
             default:
@@ -3813,7 +3876,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: a25f99c1aa912d82
+    cinderbank.io/schema-hash: 269b5c8d777c756e
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -3842,7 +3905,7 @@ spec:
       jsonPath: .status.phase
     - name: Reason
       type: string
-      description: Why the object is ready or not, in a word
+      description: Reason of the Ready condition
       jsonPath: .status.conditions[?(@.type=="Ready")].reason
     - name: Progress
       type: string
@@ -3880,17 +3943,17 @@ spec:
       priority: 1
     - name: Backup-ID
       type: string
-      description: Id of the backup, for a restore at any site
+      description: ID of the backup, for a restore at any site
       jsonPath: .status.backupID
       priority: 1
     - name: Locked-Until
       type: string
-      description: When the object lock of the backup ends
+      description: When the Object Lock of the backup expires
       jsonPath: .status.lockedUntil
       priority: 1
     - name: Message
       type: string
-      description: Why the object is ready or not
+      description: Message of the Ready condition
       jsonPath: .status.conditions[?(@.type=="Ready")].message
       priority: 1
     schema:
@@ -3905,7 +3968,7 @@ spec:
             description: 'cinderbank.io/v1alpha1: group and version of this object.'
             type: string
           kind:
-            description: 'VolumeBackup: what this object is.'
+            description: 'VolumeBackup: the kind of this object.'
             type: string
           metadata:
             type: object
@@ -3923,7 +3986,7 @@ spec:
                 type: object
                 properties:
                   volumeID:
-                    description: Id (UUID) of the volume in Cinder.
+                    description: ID (UUID) of the volume in Cinder.
                     type: string
                     maxLength: 36
                     x-kubernetes-validations:
@@ -3952,7 +4015,7 @@ spec:
                             openstack
                           rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?([.][a-z0-9]([a-z0-9-]*[a-z0-9])?)*$')
                   snapshotID:
-                    description: Id (UUID) of an existing snapshot in Cinder to back up. No new snapshot
+                    description: ID (UUID) of an existing snapshot in Cinder to back up. No new snapshot
                       is taken, and this one is never deleted. It must be available, and must exist until
                       the phase Imaging has ended.
                     type: string
@@ -3972,9 +4035,9 @@ spec:
                 - cloudName
                 properties:
                   secretName:
-                    description: Name of a Secret in this namespace. Its key clouds.yaml has the credentials,
-                      in the format of all OpenStack clients. For a private certificate authority it also
-                      has the key cacert (PEM).
+                    description: Name of a Secret in this namespace that has the OpenStack credentials
+                      under the key clouds.yaml, in the standard format. For a private certificate authority,
+                      add its certificate (PEM) under the key cacert.
                     type: string
                     maxLength: 253
                     x-kubernetes-validations:
@@ -3989,8 +4052,9 @@ spec:
                       rule: self.matches(r'^[^ ]+$')
                   nodesCloudName:
                     description: Name of a second entry in the same clouds.yaml, for the project of the
-                      cluster's nodes. Set it if the volumes are in another project and should be used
-                      as devices. The temporary or new volume is then moved there while it is attached.
+                      cluster's nodes. Set it to use the Device transport for volumes in another project.
+                      The temporary or new volume is then transferred to the nodes' project while it is
+                      attached.
                     type: string
                     maxLength: 253
                     x-kubernetes-validations:
@@ -4010,8 +4074,9 @@ spec:
                     - message: must be the name of a Kubernetes object in this namespace, such as openstack
                       rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?([.][a-z0-9]([a-z0-9-]*[a-z0-9])?)*$')
               server:
-                description: The server that has the volume; it is stored with the backup. A policy with
-                  selector.servers sets it, and so does `cinderbank backup --server`.
+                description: Description of the Nova server that the volume is attached to, which is stored
+                  with the backup. It is set by a policy with selector.servers, and by `cinderbank backup
+                  --server`.
                 type: object
                 required:
                 - id
@@ -4020,7 +4085,7 @@ spec:
                 - volumes
                 properties:
                   id:
-                    description: Id of the server in Nova.
+                    description: ID of the server in Nova.
                     type: string
                     maxLength: 64
                     pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
@@ -4044,7 +4109,7 @@ spec:
                       - volumeID
                       properties:
                         volumeID:
-                          description: Id of the volume in Cinder.
+                          description: ID of the volume in Cinder.
                           type: string
                           maxLength: 64
                           pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
@@ -4112,7 +4177,7 @@ spec:
                       - network
                       properties:
                         id:
-                          description: Id of the port in Neutron.
+                          description: ID of the port in Neutron.
                           type: string
                           maxLength: 64
                           pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
@@ -4138,12 +4203,13 @@ spec:
                 maxLength: 255
                 minLength: 1
               backupID:
-                description: Id of a backup of this source that this site has in the bank. The object
-                  then stands for it, and takes no snapshot. A policy with retention.adopt sets it.
+                description: ID of an existing backup of this source that this site wrote to the bank.
+                  The object adopts that backup instead of taking a snapshot. A policy with retention.adopt
+                  sets this field.
                 type: string
                 maxLength: 26
                 x-kubernetes-validations:
-                - message: 'must be a backup id: 26 upper-case letters and digits, as in status.backupID
+                - message: 'must be a backup ID: 26 upper-case letters and digits, as in status.backupID
                     of a VolumeBackup'
                   rule: self.matches(r'^[0-9A-HJKMNP-TV-Z]{26}$')
               description:
@@ -4160,15 +4226,15 @@ spec:
                 - Retain
                 - Delete
               cancel:
-                description: Set to true to stop the run and to clean up; its phase then becomes Canceled.
-                  It cannot be set back to false, and has no effect once the phase is final.
+                description: Set to true to stop the operation and clean up. The phase then becomes Canceled.
+                  The field cannot be set back to false, and has no effect once the phase is final.
                 type: boolean
               hold:
                 description: While true, the backup in the bank is not deleted. If deletionPolicy is Delete,
                   the deletion of this object waits. Can be changed at any time.
                 type: boolean
               timeouts:
-                description: Time limits of the steps.
+                description: Timeouts of the individual steps, for example 90s, 15m or 1h30m.
                 type: object
                 default:
                   snapshot: 10m
@@ -4178,7 +4244,7 @@ spec:
                   attach: 5m
                 properties:
                   snapshot:
-                    description: For Cinder to take the snapshot.
+                    description: Timeout for Cinder to take the snapshot.
                     type: string
                     default: 10m
                     maxLength: 24
@@ -4190,7 +4256,7 @@ spec:
                         + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
                         ''))].all(s, s >= 1 && s <= 2592000)
                   clone:
-                    description: For Cinder to create the temporary volume of a backup.
+                    description: Timeout for Cinder to create the temporary volume of a backup.
                     type: string
                     default: 1h
                     maxLength: 24
@@ -4202,8 +4268,8 @@ spec:
                         + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
                         ''))].all(s, s >= 1 && s <= 2592000)
                   image:
-                    description: For Cinder to copy the volume into the temporary image, or for a restore
-                      out of it.
+                    description: Timeout for Cinder to copy the volume into the temporary Glance image
+                      or, in a restore, out of it.
                     type: string
                     default: 6h
                     maxLength: 24
@@ -4227,8 +4293,8 @@ spec:
                         + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
                         ''))].all(s, s >= 1 && s <= 2592000)
                   attach:
-                    description: For a Job with a device to start. After that, transport Auto continues
-                      through Glance.
+                    description: Timeout for a Job with an attached device to start. After it, the transport
+                      Auto falls back to Glance.
                     type: string
                     default: 5m
                     maxLength: 24
@@ -4240,7 +4306,7 @@ spec:
                         + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
                         ''))].all(s, s >= 1 && s <= 2592000)
               retryLimit:
-                description: How often a failed step is repeated before the phase becomes Failed. Outages
+                description: Number of retries of a failed step before the phase becomes Failed. Outages
                   do not count.
                 type: integer
                 format: int64
@@ -4248,19 +4314,19 @@ spec:
                 maximum: 100
                 minimum: 0
               incremental:
-                description: Auto stores only what has changed since the newest usable backup of the same
-                  volume that this site has in the bank, if there is one. Each backup can still be restored
-                  by itself, and any can be deleted. Full stores everything again.
+                description: Auto creates an incremental backup, which stores only the changes since this
+                  site's newest usable backup of the volume, if there is one. Every backup can still be
+                  restored or deleted independently. Full stores all data again.
                 type: string
                 default: Auto
                 enum:
                 - Auto
                 - Full
               transport:
-                description: How the volume is read. Device attaches a copy of it to a Job. Raw and Vdi
-                  copy it into a Glance image of that format; Vdi has only used data. Glance chooses between
-                  these two. Auto uses Device, unless that is impossible; status.noDevice then says why.
-                  Qcow2 is deprecated and means Glance.
+                description: How the volume is read. Device attaches a copy of the volume to a Job. Raw
+                  and Vdi copy it into a Glance image of that format, and a Vdi image contains only used
+                  data. Glance chooses between Raw and Vdi. Auto uses Device if possible and otherwise
+                  Glance, with the reason in status.noDevice. Qcow2 is deprecated and means Glance.
                 type: string
                 default: Auto
                 enum:
@@ -4271,11 +4337,12 @@ spec:
                 - Vdi
                 - Qcow2
               encryptedVolumes:
-                description: What to do with a volume that Cinder encrypts. Reencrypt reads its plain
-                  text from a device, and encrypts it with the bank's key. EscrowKey copies the ciphertext
+                description: How to back up a volume that Cinder encrypts. Reencrypt reads the plaintext
+                  from a device and encrypts it with the bank's encryption key. EscrowKey copies the ciphertext
                   through Glance, and stores the volume's key from the key manager (Barbican) with it,
-                  encrypted with the bank's key. Both need a bank with encryption, and anyone who has
-                  the bank's key can restore the volume at any site. Refuse fails before anything is created.
+                  encrypted with the bank's key. Both require an encrypted bank, and anyone who has the
+                  bank's key can restore the volume at any site. With Refuse, the backup fails before
+                  anything is created.
                 type: string
                 default: Reencrypt
                 enum:
@@ -4309,20 +4376,20 @@ spec:
                     - message: must be a name of lower-case letters, digits and -, such as shop-1
                       rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?$')
                   size:
-                    description: Number of VolumeBackups in the set. They wait two minutes for one that
-                      does not exist.
+                    description: Number of VolumeBackups in the set. The members wait up to two minutes
+                      for a missing member to be created.
                     type: integer
                     format: int64
                     maximum: 64
                     minimum: 1
                   partial:
-                    description: True if other volumes belong with these and are not in the set. Together
+                    description: True if related volumes are missing from the set. The conditions Together
                       and Consistent are then False.
                     type: boolean
               hooks:
-                description: 'Commands that run in Pods of this namespace: in this order before the snapshots,
-                  and in reverse order after them. They run once for a set. The namespace and the Pods
-                  must allow it; see docs/servers.md.'
+                description: Commands that run in Pods of this namespace, in the listed order before the
+                  snapshots and in reverse order after them. They run once per set. The namespace and
+                  the Pods must allow hooks; see docs/hooks.md.
                 type: array
                 items:
                   description: Commands that run in Pods before and after the snapshots.
@@ -4332,21 +4399,22 @@ spec:
                   - podSelector
                   properties:
                     name:
-                      description: Name of the hook, for messages.
+                      description: Name of the hook, which is shown in messages.
                       type: string
                       maxLength: 63
                       x-kubernetes-validations:
                       - message: must be a name of lower-case letters, digits and -, such as shop-1
                         rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?$')
                     podSelector:
-                      description: The hook runs in all running Pods with these labels at once, when all
-                        can take part. There must be 1 to 16.
+                      description: Selects the Pods in which the hook runs. It must match 1 to 16 running
+                        Pods. The hook starts in all of them in parallel, once all of them are able to
+                        run it.
                       type: object
                       required:
                       - matchLabels
                       properties:
                         matchLabels:
-                          description: Labels that a Pod must have, all of them.
+                          description: A Pod must have all of these labels.
                           type: object
                           additionalProperties:
                             type: string
@@ -4356,36 +4424,37 @@ spec:
                           - message: set at least one label; an empty map would match all Pods
                             rule: self.size() > 0
                     container:
-                      description: The container. The Pod's annotation cinderbank.io/hook-containers must
-                        list it. Defaults to the first one there.
+                      description: Container in which the hook runs. It must be listed in the Pod's annotation
+                        cinderbank.io/hook-containers, and defaults to the first container listed there.
                       type: string
                       maxLength: 63
                       x-kubernetes-validations:
                       - message: must be a name of lower-case letters, digits and -, such as shop-1
                         rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?$')
                     before:
-                      description: Runs with `sh -ec` before the snapshots. Take passwords from the container's
-                        environment or files.
+                      description: Command that runs with `sh -ec` before the snapshots. Read passwords
+                        from the container's environment or files.
                       type: string
                       maxLength: 2048
                       minLength: 1
                     readyLine:
-                      description: For a lock that ends with its session. The snapshots begin when `before`
-                        prints this line. It must keep running until its standard input is closed after
-                        the snapshots, and then exit with 0.
+                      description: If set, the snapshots begin when `before` prints this line. Use it
+                        for a database lock that is released when its session ends. The command must keep
+                        running until its standard input is closed after the snapshots, and then exit
+                        with code 0.
                       type: string
                       maxLength: 255
                       x-kubernetes-validations:
                       - message: must be one line of ASCII
                         rule: self.matches(r'^[ -~]+$')
                     after:
-                      description: Runs with `sh -ec` after the snapshots, also if `before` failed. It
-                        is tried three times.
+                      description: Command that runs with `sh -ec` after the snapshots, even if `before`
+                        failed. It is tried up to three times.
                       type: string
                       maxLength: 2048
                       minLength: 1
                     timeout:
-                      description: Time limit for each command.
+                      description: Timeout for each command.
                       type: string
                       default: 30s
                       maxLength: 24
@@ -4397,8 +4466,9 @@ spec:
                           + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
                           ''))].all(s, s >= 1 && s <= 2592000)
                     maxFreeze:
-                      description: This long after `before` the container thaws by itself, also without
-                        the operator. That counts as an error.
+                      description: Maximum time that the application stays frozen after `before`. The
+                        container then thaws it automatically, even if the operator is down. This counts
+                        as a hook error.
                       type: string
                       default: 2m
                       maxLength: 24
@@ -4410,8 +4480,8 @@ spec:
                           + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
                           ''))].all(s, s >= 1 && s <= 2592000)
                     onError:
-                      description: 'Fail: the backups of the set fail. Continue: they are made, and their
-                        condition Consistent is False.'
+                      description: What happens if the hook fails. With Fail, the backups of the set fail.
+                        With Continue, they are created, and their condition Consistent is False.
                       type: string
                       default: Fail
                       enum:
@@ -4424,7 +4494,7 @@ spec:
                     rule: has(self.before) || !has(self.readyLine)
                 maxItems: 8
                 x-kubernetes-validations:
-                - message: each hook needs a name of its own
+                - message: each hook needs a unique name
                   rule: self.all(a, self.exists_one(b, a.name == b.name))
               copies:
                 description: 'Deprecated: use spec.copyTo of the BackupBank. Other banks that get a copy
@@ -4536,12 +4606,12 @@ spec:
                 format: int64
                 minimum: 0
               phase:
-                description: Phase of the run. A backup goes through Pending, Snapshotting, Cloning, Imaging,
+                description: Current phase. A backup goes through Pending, Snapshotting, Cloning, Imaging,
                   Transferring, Committing and CleaningUp. A restore goes through Pending, Transferring,
-                  CreatingVolume and CleaningUp; a drill also through Imaging and Comparing. With a device
-                  there is no Imaging, and CreatingVolume comes before Transferring. Queued means that
-                  it waits for a free transfer slot. Both end in Completed, Failed or Canceled. After
-                  that the phase only changes to Deleting.
+                  CreatingVolume and CleaningUp, and a drill also through Imaging and Comparing. The Device
+                  transport skips Imaging, and has CreatingVolume before Transferring. Queued means waiting
+                  for a free transfer slot. The final phase is Completed, Failed or Canceled, and can
+                  only change to Deleting.
                 type: string
                 enum:
                 - Pending
@@ -4559,11 +4629,13 @@ spec:
                 - Failed
                 - Canceled
               conditions:
-                description: Ready (True when Completed), Reconciling (True while the operator works on
-                  it), Stalled (True when someone has to act), Accepted, Banked, CleanedUp.
+                description: Ready is True when the phase is Completed. Reconciling is True while the
+                  operator is working on the object. Stalled is True if manual action is needed. Other
+                  conditions include Accepted, Banked and CleanedUp.
                 type: array
                 items:
-                  description: One statement about the object. `kubectl wait` and GitOps tools read it.
+                  description: A standard Kubernetes condition, which `kubectl wait` and GitOps tools
+                    can read.
                   type: object
                   required:
                   - type
@@ -4573,23 +4645,24 @@ spec:
                   - lastTransitionTime
                   properties:
                     type:
-                      description: 'What the condition is about: Ready, Reconciling, Stalled and others.'
+                      description: Type of the condition, such as Ready, Reconciling or Stalled.
                       type: string
                       maxLength: 316
                     status:
-                      description: True, False or Unknown.
+                      description: 'Status of the condition: True, False or Unknown.'
                       type: string
                       enum:
                       - 'True'
                       - 'False'
                       - Unknown
                     reason:
-                      description: One stable CamelCase word that says why. A script may compare it.
+                      description: Machine-readable reason in CamelCase. It is stable, so scripts can
+                        rely on it.
                       type: string
                       maxLength: 1024
                       minLength: 1
                     message:
-                      description: An explanation for people, with what to do. The wording may change
+                      description: Human-readable explanation, including what to do. The wording may change
                         in any release.
                       type: string
                       maxLength: 32768
@@ -4607,7 +4680,8 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               progress:
-                description: How far the transfer is.
+                description: Progress of the transfer. All byte counts except bytesStored refer to uncompressed
+                  volume data.
                 type: object
                 required:
                 - summary
@@ -4625,7 +4699,8 @@ spec:
                     type: string
                     maxLength: 1024
                   percent:
-                    description: Share of the volume that is done. 100 only if all of it is.
+                    description: Percentage of the volume that has been processed. It is 100 only when
+                      the whole volume is done.
                     type: integer
                     format: int64
                     maximum: 100
@@ -4636,7 +4711,7 @@ spec:
                     format: int64
                     minimum: 0
                   bytesProcessed:
-                    description: Bytes of the volume that are done.
+                    description: Bytes of the volume that have been processed.
                     type: integer
                     format: int64
                     minimum: 0
@@ -4646,7 +4721,8 @@ spec:
                     format: int64
                     minimum: 0
                   bytesReused:
-                    description: Bytes that an earlier backup had already stored.
+                    description: Bytes that were deduplicated, because an earlier backup had already stored
+                      them.
                     type: integer
                     format: int64
                     minimum: 0
@@ -4668,14 +4744,14 @@ spec:
                     format: int64
                     minimum: 0
               backupID:
-                description: 'Id of the backup in the bank: 26 letters and digits that sort by time. For
+                description: 'ID of the backup in the bank: 26 letters and digits that sort by time. For
                   a VolumeBackup it is chosen before anything is created; with the name of the site it
                   identifies the backup at every other site. For a VolumeRestore it is the backup that
                   is restored.'
                 type: string
                 maxLength: 26
                 x-kubernetes-validations:
-                - message: 'must be a backup id: 26 upper-case letters and digits, as in status.backupID
+                - message: 'must be a backup ID: 26 upper-case letters and digits, as in status.backupID
                     of a VolumeBackup'
                   rule: self.matches(r'^[0-9A-HJKMNP-TV-Z]{26}$')
               site:
@@ -4686,12 +4762,13 @@ spec:
                 - message: must be a short name of lower-case letters, digits and -, such as paris-1
                   rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?$')
               project:
-                description: 'The OpenStack project in which the temporary resources are: its id, region
-                  and Keystone.'
+                description: ID, region and Keystone of the OpenStack project that contains the temporary
+                  resources.
                 type: string
                 maxLength: 1024
               cloud:
-                description: Cloud, project and region, for people. The wording may change in any release.
+                description: Human-readable description of the cloud, project and region. The wording
+                  may change in any release.
                 type: string
                 maxLength: 1024
               nodesProject:
@@ -4699,14 +4776,14 @@ spec:
                 type: string
                 maxLength: 1024
               source:
-                description: The backed-up volume, as it was at that time.
+                description: Properties of the backed-up volume at the time of the backup.
                 type: object
                 required:
                 - volumeID
                 - sizeGiB
                 properties:
                   volumeID:
-                    description: Id of the volume in Cinder.
+                    description: ID of the volume in Cinder.
                     type: string
                     maxLength: 64
                     pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
@@ -4745,25 +4822,26 @@ spec:
                     - provider
                     properties:
                       provider:
-                        description: For example luks.
+                        description: Encryption provider, for example luks.
                         type: string
                         maxLength: 1024
                       cipher:
-                        description: For example aes-xts-plain64.
+                        description: Cipher, for example aes-xts-plain64.
                         type: string
                         maxLength: 1024
                       keySizeBits:
-                        description: For example 256.
+                        description: Key size in bits, for example 256.
                         type: integer
                         format: int64
                         maximum: 1048576
                         minimum: 0
                       controlLocation:
-                        description: 'Where the volume is decrypted. front-end: on the server''s host.'
+                        description: Where the volume is decrypted. The value front-end means on the compute
+                          host.
                         type: string
                         maxLength: 1024
                       keyID:
-                        description: Id of the key in the key manager of the volume's own site.
+                        description: ID of the key in the key manager of the volume's own site.
                         type: string
                         maxLength: 64
                         pattern: ^[A-Za-z0-9-]*$
@@ -4772,7 +4850,7 @@ spec:
                     type: string
                     maxLength: 1024
                   snapshotID:
-                    description: Id of the snapshot that the volume was created from, if any.
+                    description: ID of the snapshot that the volume was created from, if any.
                     type: string
                     maxLength: 64
                     pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
@@ -4796,7 +4874,7 @@ spec:
                       maxLength: 65536
                     maxProperties: 1024
                   serverIDs:
-                    description: Ids of the servers that the volume was attached to.
+                    description: IDs of the servers that the volume was attached to.
                     type: array
                     items:
                       type: string
@@ -4804,8 +4882,8 @@ spec:
                       pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
                     maxItems: 4096
               persistentVolumeClaim:
-                description: 'The PersistentVolumeClaim and its PersistentVolume. For a backup: the claim
-                  that has the source. For a restore: the claim that gets the new volume.'
+                description: The PersistentVolumeClaim (PVC) and its PersistentVolume. In a backup, this
+                  is the PVC of the source volume. In a restore, it is the PVC that gets the new volume.
                 type: object
                 required:
                 - name
@@ -4826,14 +4904,14 @@ spec:
                     - message: must be the name of a Kubernetes object in this namespace, such as openstack
                       rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?([.][a-z0-9]([a-z0-9-]*[a-z0-9])?)*$')
                   storageClassName:
-                    description: Its StorageClass; empty for none.
+                    description: StorageClass of the PVC. Empty if it has none.
                     type: string
                     maxLength: 253
                     x-kubernetes-validations:
                     - message: must be the name of a StorageClass, or empty for none
                       rule: self.matches(r'^([a-z0-9]([a-z0-9.-]*[a-z0-9])?)?$')
                   accessModes:
-                    description: Its access modes.
+                    description: Access modes of the PVC.
                     type: array
                     items:
                       type: string
@@ -4844,31 +4922,31 @@ spec:
                       - ReadWriteOncePod
                     maxItems: 4
                   volumeMode:
-                    description: Filesystem or Block.
+                    description: 'Volume mode of the PVC: Filesystem or Block.'
                     type: string
                     default: Filesystem
                     enum:
                     - Filesystem
                     - Block
                   fsType:
-                    description: File system that the PersistentVolume names, if any. `unknown` if the
-                      operator may not read it.
+                    description: File system type of the PersistentVolume, if any. It is `unknown` if
+                      the operator may not read the PersistentVolume.
                     type: string
                     maxLength: 32
                   metadata:
                     description: The labels and annotations that a backup stores, or that a restore gives
-                      to a claim that it creates.
+                      to a PVC that it creates.
                     type: object
                     properties:
                       labels:
-                        description: The labels of the claim, without those that belong to its cluster.
+                        description: Labels of the PVC, except for cluster-specific ones.
                         type: object
                         additionalProperties:
                           type: string
                           maxLength: 65536
                         maxProperties: 1024
                       annotations:
-                        description: The annotations.
+                        description: Annotations of the PVC, except for cluster-specific ones.
                         type: object
                         additionalProperties:
                           type: string
@@ -4882,12 +4960,12 @@ spec:
                           maxLength: 317
                         maxItems: 16
                   creator:
-                    description: 'Only in a restore: what created the backed-up PVC. See docs/databases.md.'
+                    description: What created the backed-up PVC. Set only in a restore. See docs/databases.md.
                     type: object
                     properties:
                       kind:
-                        description: Manifest (a StatefulSet or a deployment tool), Controller, Pod (an
-                          ephemeral volume) or Unknown.
+                        description: 'Kind of creator: Manifest (a StatefulSet or a deployment tool),
+                          Controller, Pod (for an ephemeral volume) or Unknown.'
                         type: string
                         default: Unknown
                         enum:
@@ -4896,7 +4974,7 @@ spec:
                         - Controller
                         - Unknown
                       evidence:
-                        description: The owner, field manager or label that shows it.
+                        description: The owner reference, field manager or label that identifies the creator.
                         type: string
                         maxLength: 512
                       guessed:
@@ -4922,8 +5000,8 @@ spec:
                 type: string
                 maxLength: 64
               transport:
-                description: 'Device, or the image format in which the data goes through Glance: as in
-                  spec.transport, or as Auto chose.'
+                description: 'The transport in use: Device, or the image format in which the data passes
+                  through Glance.'
                 type: string
                 enum:
                 - Device
@@ -4931,14 +5009,14 @@ spec:
                 - Qcow2
                 - Vdi
               noDevice:
-                description: Why the volume is not used as a device, although spec.transport allows that.
+                description: Why the Device transport is not used, although spec.transport allows it.
                 type: object
                 required:
                 - reason
                 - message
                 properties:
                   reason:
-                    description: One stable CamelCase word, for example DriverMissing.
+                    description: Stable, machine-readable reason, for example DriverMissing.
                     type: string
                     maxLength: 1024
                   message:
@@ -4946,20 +5024,21 @@ spec:
                     type: string
                     maxLength: 32768
               transportReason:
-                description: Why this transport was chosen, in one stable CamelCase word, for example
-                  MostlyEmpty.
+                description: Why this transport was chosen, as a stable, machine-readable reason, for
+                  example MostlyEmpty.
                 type: string
                 maxLength: 64
               startTime:
-                description: When the work began.
+                description: When the backup or restore started.
                 type: string
                 format: date-time
               completionTime:
-                description: When the run ended as Completed, Failed or Canceled.
+                description: When the phase became Completed, Failed or Canceled.
                 type: string
                 format: date-time
               outcome:
-                description: How the run ends.
+                description: Result of the backup or restore. It is decided once, before the cleanup of
+                  temporary resources has finished.
                 type: object
                 required:
                 - phase
@@ -4968,18 +5047,18 @@ spec:
                 - time
                 properties:
                   phase:
-                    description: Completed, Failed or Canceled.
+                    description: 'The final phase: Completed, Failed or Canceled.'
                     type: string
                     enum:
                     - Completed
                     - Failed
                     - Canceled
                   reason:
-                    description: One stable CamelCase word that says why.
+                    description: Stable, machine-readable reason in CamelCase.
                     type: string
                     maxLength: 1024
                   message:
-                    description: An explanation for people.
+                    description: Human-readable explanation.
                     type: string
                     maxLength: 32768
                   time:
@@ -4999,7 +5078,7 @@ spec:
                 - retryable
                 properties:
                   reason:
-                    description: One stable CamelCase word, for example QuotaExceeded.
+                    description: Stable, machine-readable reason, for example QuotaExceeded.
                     type: string
                     maxLength: 1024
                   message:
@@ -5007,7 +5086,8 @@ spec:
                     type: string
                     maxLength: 32768
                   requestID:
-                    description: OpenStack's request id (req-...), which the logs of the cloud contain.
+                    description: OpenStack request ID (req-...), for finding the request in the logs of
+                      the cloud.
                     type: string
                     maxLength: 1024
                   time:
@@ -5015,11 +5095,11 @@ spec:
                     type: string
                     format: date-time
                   retryable:
-                    description: True if the operator retries by itself.
+                    description: True if the operator retries automatically.
                     type: boolean
               failures:
-                description: Number of failures in a row. The operator waits longer after each of them.
-                  spec.retryLimit does not limit these, but the tries in intents.
+                description: Number of consecutive failures. The operator backs off longer after each
+                  one. spec.retryLimit applies to the tries in status.intents, not to this number.
                 type: integer
                 format: int64
                 minimum: 0
@@ -5028,16 +5108,19 @@ spec:
                 type: string
                 format: date-time
               delay:
-                description: What has held the run up since its last progress, and for how long.
+                description: What has delayed the backup or restore since it last made progress, and for
+                  how long.
                 type: object
                 required:
                 - state
                 - time
                 properties:
                   state:
-                    description: 'Unobserved: cloud, bank or cluster cannot be read. Failing: a step or
-                      a transfer fails. Waiting: for a Pod, a claim or a resource. Queued: others come
-                      first. Working: the cause is gone, but the run is no further than before.'
+                    description: Kind of delay. Unobserved means that the cloud, bank or cluster cannot
+                      be read. Failing means that a step or transfer is failing. Waiting means that a
+                      Pod, PVC or other resource is not ready. Queued means that other operations are
+                      ahead in the queue. Working means that the cause is resolved, but there is no new
+                      progress yet.
                     type: string
                     enum:
                     - Unobserved
@@ -5046,39 +5129,40 @@ spec:
                     - Queued
                     - Working
                   reason:
-                    description: The latest cause in one stable CamelCase word, for example PodNotStarted.
+                    description: The latest cause as a stable, machine-readable reason, for example PodNotStarted.
                     type: string
                     maxLength: 1024
                   message:
-                    description: The latest cause, for people.
+                    description: Human-readable explanation of the latest cause.
                     type: string
                     maxLength: 32768
                   time:
-                    description: The seconds are counted up to this time.
+                    description: The time up to which the durations of this delay are counted.
                     type: string
                     format: date-time
                   needsPerson:
-                    description: True if the cause stays until someone corrects it.
+                    description: True if manual action is needed to resolve the cause.
                     type: boolean
                   heldSeconds:
-                    description: How long the run was held up, by all causes together.
+                    description: Total delay in seconds, from all causes.
                     type: integer
                     format: int64
                     minimum: 0
                   pausedSeconds:
-                    description: How long it has been Working, or Queued at the same position.
+                    description: Seconds spent in the state Working, or in the state Queued at the same
+                      queue position.
                     type: integer
                     format: int64
                     minimum: 0
                   workedSeconds:
-                    description: How long it had worked before. The more work would be lost, the longer
-                      the run waits.
+                    description: Seconds of work before the delay. The more work would be lost, the longer
+                      the operator waits before it gives up.
                     type: integer
                     format: int64
                     minimum: 0
               furthestBytes:
-                description: The most bytes that any attempt of the present transfer has processed. Only
-                  more than this counts as progress.
+                description: Highest number of bytes that any attempt of the current transfer has processed.
+                  A new attempt counts as progress only after it exceeds this number.
                 type: integer
                 format: int64
                 minimum: 0
@@ -5089,7 +5173,7 @@ spec:
                 minimum: 0
               temporaries:
                 description: Temporary resources that currently exist because of this object. Empty after
-                  the clean-up.
+                  the cleanup.
                 type: array
                 items:
                   description: A temporary resource that currently exists because of this object.
@@ -5099,11 +5183,11 @@ spec:
                   - id
                   properties:
                     kind:
-                      description: snapshot, volume, image, persistentvolume or persistentvolumeclaim.
+                      description: 'Kind of resource: snapshot, volume, image, persistentvolume or persistentvolumeclaim.'
                       type: string
                       maxLength: 1024
                     id:
-                      description: Its id in Cinder or Glance, or its uid in Kubernetes.
+                      description: ID of the resource in Cinder or Glance, or its UID in Kubernetes.
                       type: string
                       maxLength: 64
                       pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
@@ -5113,11 +5197,11 @@ spec:
                       maxLength: 1024
                 maxItems: 64
               intents:
-                description: Actions that the operator has begun. For its own use.
+                description: For internal use. Actions that the operator has started.
                 type: array
                 items:
-                  description: An action that the operator began. After a lost answer it uses this to
-                    find the result.
+                  description: An action that the operator started. If the response is lost, the operator
+                    uses this record to find the result.
                   type: object
                   required:
                   - step
@@ -5132,14 +5216,14 @@ spec:
                       type: string
                       format: date-time
                     tries:
-                      description: How often the action was started because its earlier result failed
-                        or disappeared. Tries before a change of transport do not count.
+                      description: Number of attempts. An action is repeated if its result failed or disappeared.
+                        Attempts before a change of transport do not count.
                       type: integer
                       format: int64
                       default: 1
                       minimum: 0
                     resourceID:
-                      description: Id of the result, if it is known.
+                      description: ID of the result, if it is known.
                       type: string
                       maxLength: 64
                       pattern: ^[A-Za-z0-9._-]*$
@@ -5154,18 +5238,19 @@ spec:
                 maxLength: 128
                 pattern: ^[a-z0-9]+:[0-9a-f]+$
               baseBackupID:
-                description: Id of the earlier backup of this volume whose unchanged data is shared; progress.bytesReused
-                  says how much. That backup can be deleted at any time without affecting this one.
+                description: ID of the earlier backup of this volume that this incremental backup was
+                  deduplicated against; see progress.bytesReused. That backup can be deleted at any time
+                  without affecting this one.
                 type: string
                 maxLength: 26
                 x-kubernetes-validations:
-                - message: 'must be a backup id: 26 upper-case letters and digits, as in status.backupID
+                - message: 'must be a backup ID: 26 upper-case letters and digits, as in status.backupID
                     of a VolumeBackup'
                   rule: self.matches(r'^[0-9A-HJKMNP-TV-Z]{26}$')
               lockedUntil:
-                description: Until when object lock keeps all that the backup needs in its bank, as its
-                  seal claims. It stays when that time has passed. Unset if the backup was made without
-                  spec.lock of the BackupBank.
+                description: When the S3 Object Lock of the backup expires, according to its commit record.
+                  The field remains set after that time. Unset if the BackupBank had no spec.lock when
+                  the backup was created.
                 type: string
                 format: date-time
               loss:
@@ -5177,7 +5262,7 @@ spec:
                 - message
                 properties:
                   reason:
-                    description: BackupGone, BankGone or BackupDamaged.
+                    description: 'Kind of loss: BackupGone, BankGone or BackupDamaged.'
                     type: string
                     maxLength: 1024
                   message:
@@ -5185,16 +5270,16 @@ spec:
                     type: string
                     maxLength: 1024
               set:
-                description: How far the snapshots of the set and the hooks are. The conditions Together
-                  and Consistent show the result.
+                description: Progress of the snapshots and hooks of the set. The conditions Together and
+                  Consistent show the result.
                 type: object
                 required:
                 - stage
                 - deadline
                 properties:
                   stage:
-                    description: The leader goes through Freezing, Snapshotting and Thawing. The other
-                      members are Following. All end in Done.
+                    description: Stage of this member of the set. The leader goes through Freezing, Snapshotting
+                      and Thawing, while the other members are Following. The final stage is Done.
                     type: string
                     enum:
                     - WaitingForQuota
@@ -5209,12 +5294,13 @@ spec:
                     type: string
                     format: date-time
                   leader:
-                    description: Backup id of the member that runs the hooks and decides for the set.
+                    description: Backup ID of the leader, which is the member that runs the hooks and
+                      coordinates the set.
                     type: string
                     maxLength: 26
                     pattern: ^[0-9A-Z]*$
                   members:
-                    description: 'Only for the leader: the backup ids of the members.'
+                    description: Backup IDs of the members. Set only on the leader.
                     type: array
                     items:
                       type: string
@@ -5229,7 +5315,7 @@ spec:
                       maxLength: 26
                     maxItems: 64
                   targets:
-                    description: 'Only for the leader: the containers that may be frozen.'
+                    description: The containers that may be frozen. Set only on the leader.
                     type: array
                     items:
                       description: A container in which a hook runs.
@@ -5253,7 +5339,8 @@ spec:
                           maxLength: 1024
                     maxItems: 128
                   hooksDone:
-                    description: 'Only for the leader: the number of hooks whose command `before` is done.'
+                    description: Number of hooks whose `before` command has finished. Set only on the
+                      leader.
                     type: integer
                     format: int64
                     minimum: 0
@@ -5268,7 +5355,7 @@ spec:
                     - message
                     properties:
                       reason:
-                        description: One stable CamelCase word, for example HookFailed.
+                        description: Stable, machine-readable reason, for example HookFailed.
                         type: string
                         maxLength: 1024
                       message:
@@ -5279,34 +5366,37 @@ spec:
                         description: True if the backup fails because of it.
                         type: boolean
                   waitingFor:
-                    description: 'Only for the leader: the hook and the Pod that it waits for, and why.'
+                    description: The hook and Pod that the leader is waiting for, and why. Set only on
+                      the leader.
                     type: string
                     maxLength: 1024
                   silentSinceTime:
-                    description: 'Only for the leader: since when a Pod of a hook cannot take part.'
+                    description: The time since which a Pod has been unable to run its hook. Set only
+                      on the leader.
                     type: string
                     format: date-time
               sourceTags:
-                description: Tags that the backup gets for the server of the volume, for its claim in
-                  another namespace, or because the claim that its metadata names does not have it any
-                  more.
+                description: Tags that the operator adds to the backup. They record the server of the
+                  volume, its PVC in another namespace, or that the PVC named in the volume's metadata
+                  does not use the volume any more.
                 type: object
                 additionalProperties:
                   type: string
                   maxLength: 255
                 maxProperties: 16
               serverDescription:
-                description: Like spec.server, as JSON text. Set if the volume turned out to be the only
-                  one of a server.
+                description: Description of the server in the format of spec.server, as JSON text. Set
+                  if the volume is the only volume of a server.
                 type: string
                 maxLength: 262144
               adopted:
-                description: True if this object took no snapshot, and stands for a backup that it found
-                  in the bank.
+                description: True if this object adopted an existing backup in the bank instead of taking
+                  a snapshot.
                 type: boolean
               ignoresDelete:
-                description: True if deletionPolicy was Delete before the object found its backup. Deleting
-                  the object then keeps the backup, until deletionPolicy has been Retain once.
+                description: True if deletionPolicy was already Delete when the object adopted its backup.
+                  Deleting the object then keeps the backup. To enable deletion, set deletionPolicy to
+                  Retain and then back to Delete.
                 type: boolean
               copies:
                 description: 'Deprecated: use status.copies of the BackupBank. The copies of spec.copies;
@@ -5330,18 +5420,18 @@ spec:
                       - message: must be the name of a Kubernetes object in this namespace, such as openstack
                         rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?([.][a-z0-9]([a-z0-9-]*[a-z0-9])?)*$')
                     backupID:
-                      description: Id of the copy in that bank. It is the id of the backup, unless that
+                      description: ID of the copy in that bank. It is the ID of the backup, unless that
                         bank has lost an earlier copy.
                       type: string
                       maxLength: 26
                       x-kubernetes-validations:
-                      - message: 'must be a backup id: 26 upper-case letters and digits, as in status.backupID
+                      - message: 'must be a backup ID: 26 upper-case letters and digits, as in status.backupID
                           of a VolumeBackup'
                         rule: self.matches(r'^[0-9A-HJKMNP-TV-Z]{26}$')
                     phase:
-                      description: 'Pending, Copying, then Completed. After an error Retrying, or Stalled
-                        if someone has to act. While the object is deleted: Deleting, then Deleted, or
-                        Left if the copy stays in its bank.'
+                      description: The phase is Pending, Copying, and then Completed. After an error it
+                        is Retrying, or Stalled if manual action is needed. While the object is being
+                        deleted, it is Deleting and then Deleted, or Left if the copy stays in its bank.
                       type: string
                       enum:
                       - Pending
@@ -5353,11 +5443,11 @@ spec:
                       - Deleted
                       - Left
                     reason:
-                      description: One stable CamelCase word that says why.
+                      description: Stable, machine-readable reason in CamelCase.
                       type: string
                       maxLength: 128
                     message:
-                      description: An explanation for people.
+                      description: Human-readable explanation.
                       type: string
                       maxLength: 1024
                     lastTransitionTime:
@@ -5370,7 +5460,7 @@ spec:
                       format: int64
                       minimum: 0
                     failures:
-                      description: Number of failures in a row.
+                      description: Number of consecutive failures.
                       type: integer
                       format: int64
                       minimum: 0
@@ -5383,12 +5473,12 @@ spec:
                       type: string
                       format: date-time
                     lockedUntil:
-                      description: Until when object lock keeps the copy in its bank, as its own seal
-                        claims. Unset if that bank did not lock it.
+                      description: When the S3 Object Lock of the copy expires, according to its commit
+                        record. Unset if the copy is not locked.
                       type: string
                       format: date-time
                     progress:
-                      description: How far the copy is.
+                      description: Progress of the copy.
                       type: object
                       required:
                       - summary
@@ -5406,7 +5496,8 @@ spec:
                           type: string
                           maxLength: 1024
                         percent:
-                          description: Share of the volume that is done. 100 only if all of it is.
+                          description: Percentage of the volume that has been processed. It is 100 only
+                            when the whole volume is done.
                           type: integer
                           format: int64
                           maximum: 100
@@ -5417,7 +5508,7 @@ spec:
                           format: int64
                           minimum: 0
                         bytesProcessed:
-                          description: Bytes of the volume that are done.
+                          description: Bytes of the volume that have been processed.
                           type: integer
                           format: int64
                           minimum: 0
@@ -5427,7 +5518,8 @@ spec:
                           format: int64
                           minimum: 0
                         bytesReused:
-                          description: Bytes that an earlier backup had already stored.
+                          description: Bytes that were deduplicated, because an earlier backup had already
+                            stored them.
                           type: integer
                           format: int64
                           minimum: 0
@@ -5481,7 +5573,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 66f9f89be79507f6
+    cinderbank.io/schema-hash: 338b462963257cf1
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -5510,7 +5602,7 @@ spec:
       jsonPath: .status.phase
     - name: Reason
       type: string
-      description: Why the object is ready or not, in a word
+      description: Reason of the Ready condition
       jsonPath: .status.conditions[?(@.type=="Ready")].reason
     - name: Progress
       type: string
@@ -5526,11 +5618,11 @@ spec:
       jsonPath: .spec.target.name
     - name: Verified
       type: string
-      description: 'Result of a drill: True if all bytes are those of the backup'
+      description: 'Result of a drill: True if the data matches the backup'
       jsonPath: .status.conditions[?(@.type=="Verified")].status
     - name: Claim
       type: string
-      description: The claim that gets the new volume
+      description: The PVC that gets the new volume
       jsonPath: .status.persistentVolumeClaim.name
       priority: 1
     - name: Snapshot-Time
@@ -5558,7 +5650,7 @@ spec:
       priority: 1
     - name: Message
       type: string
-      description: Why the object is ready or not
+      description: Message of the Ready condition
       jsonPath: .status.conditions[?(@.type=="Ready")].message
       priority: 1
     schema:
@@ -5573,7 +5665,7 @@ spec:
             description: 'cinderbank.io/v1alpha1: group and version of this object.'
             type: string
           kind:
-            description: 'VolumeRestore: what this object is.'
+            description: 'VolumeRestore: the kind of this object.'
             type: string
           metadata:
             type: object
@@ -5605,7 +5697,7 @@ spec:
                             openstack
                           rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?([.][a-z0-9]([a-z0-9-]*[a-z0-9])?)*$')
                   bank:
-                    description: A backup in a bank, by its id or by criteria. It needs no VolumeBackup.
+                    description: A backup in a bank, by its ID or by criteria. It needs no VolumeBackup.
                     type: object
                     required:
                     - bankRef
@@ -5625,29 +5717,30 @@ spec:
                                 as openstack
                               rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?([.][a-z0-9]([a-z0-9-]*[a-z0-9])?)*$')
                       backupID:
-                        description: 'Id of the backup: 26 letters and digits, as in status.backupID of
+                        description: 'ID of the backup: 26 letters and digits, as in status.backupID of
                           its VolumeBackup.'
                         type: string
                         maxLength: 26
                         x-kubernetes-validations:
-                        - message: 'must be a backup id: 26 upper-case letters and digits, as in status.backupID
+                        - message: 'must be a backup ID: 26 upper-case letters and digits, as in status.backupID
                             of a VolumeBackup'
                           rule: self.matches(r'^[0-9A-HJKMNP-TV-Z]{26}$')
                       site:
                         description: Site that wrote the backup. Needed only if several sites have a backup
-                          with this id.
+                          with this ID.
                         type: string
                         maxLength: 63
                         x-kubernetes-validations:
                         - message: must be a short name of lower-case letters, digits and -, such as paris-1
                           rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?$')
                       selector:
-                        description: Criteria for the backup, instead of its id. They are evaluated once;
-                          status.resolved shows the result.
+                        description: Selects the newest backup that matches all of these criteria, as
+                          an alternative to backupID. The selector is evaluated once, and status.resolved
+                          shows the result.
                         type: object
                         properties:
                           volumeID:
-                            description: Id of the volume at the site that wrote the backup.
+                            description: ID of the volume at the site that wrote the backup.
                             type: string
                             maxLength: 36
                             x-kubernetes-validations:
@@ -5655,9 +5748,9 @@ spec:
                                 a name use volumeName
                               rule: self.matches(r'^[0-9a-fA-F]{8}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{12}$')
                           volumeName:
-                            description: Name that the volume had in its newest backup not later than
-                              asOf. The name is followed to a restored volume that has replaced it. If
-                              other volumes match, too, the restore fails.
+                            description: Name that the volume had in its newest backup at or before asOf.
+                              If a restored volume has replaced that volume, the name refers to the replacement.
+                              The restore fails if other volumes also match.
                             type: string
                             maxLength: 255
                             minLength: 1
@@ -5677,7 +5770,7 @@ spec:
                           tags:
                             description: Tags that the backup must have. It may have others. The tags
                               cinderbank.io/pvc-namespace and cinderbank.io/pvc-name together find every
-                              backup of that claim, also across restores.
+                              backup of that PVC, also across restores.
                             type: object
                             additionalProperties:
                               type: string
@@ -5687,14 +5780,14 @@ spec:
                             - message: a tag's name must have 1 to 63 characters
                               rule: self.all(key, key.size() >= 1 && key.size() <= 63)
                           asOf:
-                            description: The snapshot must not be later than this, for example 2026-11-22T12:00:00Z.
-                              Defaults to the present time.
+                            description: Selects the newest backup whose snapshot was taken at or before
+                              this time, for example 2026-11-22T12:00:00Z. Defaults to the current time.
                             type: string
                             format: date-time
                           requireVerified:
-                            description: Only select a backup whose index is valid and whose chunks all
-                              exist, which is checked first. By default only backups that a check found
-                              damaged are excluded.
+                            description: If true, a backup is selected only after a check that its index
+                              is valid and all its chunks exist. By default, only backups that are already
+                              known to be damaged are excluded.
                             type: boolean
                         x-kubernetes-validations:
                         - message: set at least one of volumeID, volumeName, backupName and tags
@@ -5703,9 +5796,9 @@ spec:
                         - message: set volumeID or volumeName, not both
                           rule: '!has(self.volumeID) || !has(self.volumeName)'
                       warnings:
-                        description: 'With backupID: the warnings of the plan that chose this backup.
-                          `cinderbank restore` sets them, and status.resolved repeats them. They change
-                          nothing else.'
+                        description: Warnings of the restore plan that chose backupID. `cinderbank restore`
+                          sets them, and the operator copies them to status.resolved. They have no other
+                          effect.
                         type: array
                         items:
                           description: A warning. It does not stop the restore.
@@ -5715,7 +5808,7 @@ spec:
                           - message
                           properties:
                             reason:
-                              description: One stable CamelCase word, for example VolumeTypeSubstituted.
+                              description: Stable, machine-readable reason, for example VolumeTypeSubstituted.
                               type: string
                               maxLength: 1024
                             message:
@@ -5724,16 +5817,17 @@ spec:
                               maxLength: 32768
                         maxItems: 16
                       emptyIfNone:
-                        description: Creates an empty volume if the bank has no backup of the target claim.
-                          It needs a claim that exists, and the mode Reserve. Without it the restore fails
-                          if no backup matches.
+                        description: Creates an empty volume if the bank has no backup of the target PVC
+                          from any site or time. It requires an existing PVC and the mode Reserve. If
+                          unset, the restore fails when no backup matches.
                         type: object
                         required:
                         - bankID
                         properties:
                           bankID:
-                            description: status.bankID of the BackupBank. A wrong bucket or prefix has
-                              no backups either, so no other bank proves it.
+                            description: The expected status.bankID of the BackupBank. It prevents a wrong
+                              bucket or prefix, which has no backups either, from resulting in an empty
+                              volume.
                             type: string
                             maxLength: 64
                             minLength: 1
@@ -5745,7 +5839,7 @@ spec:
                     - message: emptyIfNone needs a selector
                       rule: '!has(self.emptyIfNone) || has(self.selector)'
                   recoveryPointRef:
-                    description: A RecoveryPoint in this namespace. The catalogue of a BackupBank creates
+                    description: A RecoveryPoint in this namespace. The catalog of a BackupBank creates
                       them.
                     type: object
                     required:
@@ -5760,9 +5854,9 @@ spec:
                             openstack
                           rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?([.][a-z0-9]([a-z0-9-]*[a-z0-9])?)*$')
                   undoRef:
-                    description: A Completed VolumeRestore in this namespace that has replaced the volume
-                      of the target claim. The claim gets the kept volume back; no backup is read. It
-                      needs the mode Replace.
+                    description: Undoes a rollback. It names a Completed VolumeRestore in this namespace
+                      that replaced the volume of the target PVC. The PVC gets its retained volume back,
+                      and no backup is read. It requires the mode Replace.
                     type: object
                     required:
                     - name
@@ -5787,9 +5881,9 @@ spec:
                 - cloudName
                 properties:
                   secretName:
-                    description: Name of a Secret in this namespace. Its key clouds.yaml has the credentials,
-                      in the format of all OpenStack clients. For a private certificate authority it also
-                      has the key cacert (PEM).
+                    description: Name of a Secret in this namespace that has the OpenStack credentials
+                      under the key clouds.yaml, in the standard format. For a private certificate authority,
+                      add its certificate (PEM) under the key cacert.
                     type: string
                     maxLength: 253
                     x-kubernetes-validations:
@@ -5804,15 +5898,17 @@ spec:
                       rule: self.matches(r'^[^ ]+$')
                   nodesCloudName:
                     description: Name of a second entry in the same clouds.yaml, for the project of the
-                      cluster's nodes. Set it if the volumes are in another project and should be used
-                      as devices. The temporary or new volume is then moved there while it is attached.
+                      cluster's nodes. Set it to use the Device transport for volumes in another project.
+                      The temporary or new volume is then transferred to the nodes' project while it is
+                      attached.
                     type: string
                     maxLength: 253
                     x-kubernetes-validations:
                     - message: must be the name of an entry below `clouds:` in clouds.yaml
                       rule: self.matches(r'^[^ ]+$')
               target:
-                description: Properties of the new volume.
+                description: Properties of the new volume. Unset fields default to those of the backed-up
+                  volume.
                 type: object
                 properties:
                   name:
@@ -5832,7 +5928,8 @@ spec:
                     maxLength: 255
                     minLength: 1
                   availabilityZone:
-                    description: Availability zone at this site, for example nova. Defaults like volumeType.
+                    description: Availability zone at this site, for example nova. The default is chosen
+                      in the same way as for volumeType.
                     type: string
                     maxLength: 255
                     minLength: 1
@@ -5858,15 +5955,15 @@ spec:
                       backed-up volume.
                     type: boolean
                   persistentVolumeClaim:
-                    description: A PersistentVolumeClaim in this namespace that gets the new volume, through
-                      a PersistentVolume of the Cinder CSI driver. See docs/kubernetes-volumes.md.
+                    description: A PersistentVolumeClaim (PVC) in this namespace that gets the new volume,
+                      through a PersistentVolume of the Cinder CSI driver. See docs/restore-pvc.md.
                     type: object
                     required:
                     - name
                     properties:
                       name:
                         description: Name of the PersistentVolumeClaim in this namespace. It is created
-                          if it does not exist. An existing claim is used if it is not bound yet and its
+                          if it does not exist. An existing PVC is used if it is not bound yet and its
                           fields match.
                         type: string
                         maxLength: 253
@@ -5875,17 +5972,17 @@ spec:
                             openstack
                           rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?([.][a-z0-9]([a-z0-9-]*[a-z0-9])?)*$')
                       storageClassName:
-                        description: StorageClass of the claim and its PersistentVolume; empty for none.
-                          The class provisions nothing here. Defaults to the class of the existing claim,
-                          then of the backed-up claim, then to none.
+                        description: StorageClass of the PVC and its PersistentVolume, or an empty string
+                          for none. The class is not used to provision the volume. Defaults to the class
+                          of the existing PVC, then to that of the backed-up PVC, then to none.
                         type: string
                         maxLength: 253
                         x-kubernetes-validations:
                         - message: must be the name of a StorageClass, or empty for none
                           rule: self.matches(r'^([a-z0-9]([a-z0-9.-]*[a-z0-9])?)?$')
                       accessModes:
-                        description: Access modes of the claim. Defaults like storageClassName, and finally
-                          to ReadWriteOnce.
+                        description: Access modes of the PVC. Defaults to those of the existing PVC, then
+                          to those of the backed-up PVC, then to ReadWriteOnce.
                         type: array
                         items:
                           type: string
@@ -5896,17 +5993,17 @@ spec:
                           - ReadWriteOncePod
                         maxItems: 4
                       volumeMode:
-                        description: Filesystem or Block. Defaults like storageClassName, and finally
-                          to Filesystem.
+                        description: 'Volume mode of the PVC: Filesystem or Block. Defaults to that of
+                          the existing PVC, then to that of the backed-up PVC, then to Filesystem.'
                         type: string
                         enum:
                         - Filesystem
                         - Block
                       fsType:
-                        description: 'File system in the volume, for example xfs. The driver mounts the
-                          volume with this type. Defaults to that of the backed-up claim, then to the
-                          driver''s default. If the driver does not recognise the volume''s content, it
-                          formats the volume at the first mount: for raw data set volumeMode to Block.'
+                        description: File system type with which the CSI driver mounts the volume, for
+                          example xfs. Defaults to that of the backed-up PVC, then to the driver's default.
+                          If the driver does not recognize the content of the volume, it formats the volume
+                          at the first mount, so set volumeMode to Block for raw data.
                         type: string
                         enum:
                         - ext2
@@ -5915,7 +6012,7 @@ spec:
                         - xfs
                         - btrfs
                       reclaimPolicy:
-                        description: 'What happens to the Cinder volume when the claim is deleted: Retain
+                        description: 'What happens to the Cinder volume when the PVC is deleted: Retain
                           keeps it, Delete deletes it. Inherit takes the policy of the replaced volume,
                           else that of the StorageClass, else Retain.'
                         type: string
@@ -5925,23 +6022,26 @@ spec:
                         - Retain
                         - Inherit
                       mode:
-                        description: Create (the default) creates the claim. Reserve only reserves the
-                          volume for a claim of this name, and waits until one is bound to it. Replace
-                          restores while the claim is in use, then deletes the claim and its Pods, and
-                          creates the claim again; the old volume is kept. See docs/rollback.md.
+                        description: 'How the PVC gets the volume. Create (the default) creates the PVC.
+                          Reserve reserves the volume for a PVC with this name, and waits until one is
+                          bound to it. Replace performs an in-place restore (rollback): it restores while
+                          the PVC is in use, deletes the PVC and its Pods, and recreates the PVC. The
+                          old volume is retained. See docs/rollback.md.'
                         type: string
                         enum:
                         - Create
                         - Reserve
                         - Replace
                       oldVolume:
-                        description: 'With Replace: the PersistentVolume that the claim has now; empty
-                          if it has none. The restore fails if it has another, so a manifest that is applied
-                          again replaces nothing.'
+                        description: The current PersistentVolume of the PVC, or an empty string if it
+                          has none. The mode Replace requires it. The restore fails if the PVC has a different
+                          volume, so applying the same manifest again replaces nothing.
                         type: string
                         maxLength: 253
                       set:
-                        description: 'With Replace: the restores whose claims are swapped together.'
+                        description: Groups VolumeRestores with the mode Replace. Their PVCs switch to
+                          the new volumes in a single restart, after all volumes are restored. If one
+                          restore fails, all of them fail.
                         type: object
                         required:
                         - name
@@ -5961,18 +6061,18 @@ spec:
                             maximum: 256
                             minimum: 1
                     x-kubernetes-validations:
-                    - message: 'the mode Replace, and no other, needs oldVolume: the column VOLUME of
-                        `kubectl get pvc`'
+                    - message: the mode Replace needs oldVolume, and other modes forbid it; see the VOLUME
+                        column of `kubectl get pvc`
                       rule: (has(self.mode) && self.mode == 'Replace') == has(self.oldVolume)
                     - message: set needs the mode Replace
                       rule: (has(self.mode) && self.mode == 'Replace') || !has(self.set)
               mappings:
-                description: Names to use instead of those of the backed-up volume. spec.target takes
-                  precedence.
+                description: Maps volume types, availability zones and StorageClasses of the original
+                  site to those of this site. spec.target takes precedence.
                 type: object
                 properties:
                   volumeType:
-                    description: 'Old volume type to new one, for example ssd: nvme.'
+                    description: 'Maps original volume types to those of this site, for example ssd: nvme.'
                     type: object
                     additionalProperties:
                       type: string
@@ -5983,7 +6083,8 @@ spec:
                     - message: a name must have 1 to 255 characters
                       rule: self.all(key, key.size() >= 1 && key.size() <= 255)
                   availabilityZone:
-                    description: 'Old availability zone to new one, for example az1: nova.'
+                    description: 'Maps original availability zones to those of this site, for example
+                      az1: nova.'
                     type: object
                     additionalProperties:
                       type: string
@@ -5994,7 +6095,8 @@ spec:
                     - message: a name must have 1 to 255 characters
                       rule: self.all(key, key.size() >= 1 && key.size() <= 255)
                   storageClass:
-                    description: 'Old StorageClass of the claim to new one, for example fast: premium.'
+                    description: 'Maps original StorageClasses to those of this cluster, for example fast:
+                      premium.'
                     type: object
                     additionalProperties:
                       type: string
@@ -6005,14 +6107,15 @@ spec:
                     - message: a name must have 1 to 255 characters
                       rule: self.all(key, key.size() >= 1 && key.size() <= 255)
               dryRun:
-                description: Create nothing. Check everything, write a plan into status.plan, and end
-                  as Completed with the reason DryRun, or as Failed with the reason that the restore would
-                  fail with.
+                description: If true, the operator runs all checks and writes status.plan, but creates
+                  nothing. The object ends as Completed with the reason DryRun, or as Failed with the
+                  reason that the real restore would fail with.
                 type: boolean
               drill:
-                description: 'Run a restore drill: restore into a scratch volume, read it back, compare
-                  it with the backup byte by byte, and delete it. The condition Verified shows the result.
-                  In spec.target only volumeType and availabilityZone may be set. See docs/verification.md.'
+                description: If true, the restore is a drill (restore test). The operator restores into
+                  a scratch volume, compares it with the backup byte by byte, and deletes it. The condition
+                  Verified shows the result. In spec.target, only volumeType and availabilityZone may
+                  be set. See docs/verification.md.
                 type: boolean
               onDelete:
                 description: 'What happens to the restored volume when this object is deleted: Detach
@@ -6023,11 +6126,11 @@ spec:
                 - Detach
                 - Delete
               transport:
-                description: 'How the volume is written. Device attaches it to a Job. Raw and Qcow2 create
-                  it from a Glance image of that format; Qcow2 has only used data. Glance chooses between
-                  these two. Auto uses Device, unless that is impossible; status.noDevice then says why.
-                  A backup whose content looks like a disk image (other than LUKS) needs Device, or Qcow2
-                  and a back end such as Ceph: docs/transport.md.'
+                description: How the volume is written. Device attaches it to a Job. Raw and Qcow2 create
+                  it from a Glance image of that format, and a Qcow2 image contains only used data. Glance
+                  chooses between Raw and Qcow2. Auto uses Device if possible and otherwise Glance, with
+                  the reason in status.noDevice. A backup whose content looks like a disk image (other
+                  than LUKS) requires Device, or Qcow2 with a storage backend such as Ceph. See docs/transport.md.
                 type: string
                 default: Auto
                 enum:
@@ -6037,16 +6140,16 @@ spec:
                 - Raw
                 - Qcow2
               salvage:
-                description: 'Restore as much as possible of a damaged backup: missing data is replaced
-                  by zeros, and status.lost lists it. By default the restore of a damaged backup fails,
-                  and no volume is created.'
+                description: If true, a damaged backup is restored as far as possible. Missing data is
+                  replaced by zeros and listed in status.lost. By default the restore of a damaged backup
+                  fails, and no volume is created.
                 type: boolean
               cancel:
-                description: Set to true to stop the run and to clean up; its phase then becomes Canceled.
-                  It cannot be set back to false, and has no effect once the phase is final.
+                description: Set to true to stop the operation and clean up. The phase then becomes Canceled.
+                  The field cannot be set back to false, and has no effect once the phase is final.
                 type: boolean
               timeouts:
-                description: Time limits of the steps.
+                description: Timeouts of the individual steps, for example 90s, 15m or 1h30m.
                 type: object
                 default:
                   snapshot: 10m
@@ -6056,7 +6159,7 @@ spec:
                   attach: 5m
                 properties:
                   snapshot:
-                    description: For Cinder to take the snapshot.
+                    description: Timeout for Cinder to take the snapshot.
                     type: string
                     default: 10m
                     maxLength: 24
@@ -6068,7 +6171,7 @@ spec:
                         + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
                         ''))].all(s, s >= 1 && s <= 2592000)
                   clone:
-                    description: For Cinder to create the temporary volume of a backup.
+                    description: Timeout for Cinder to create the temporary volume of a backup.
                     type: string
                     default: 1h
                     maxLength: 24
@@ -6080,8 +6183,8 @@ spec:
                         + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
                         ''))].all(s, s >= 1 && s <= 2592000)
                   image:
-                    description: For Cinder to copy the volume into the temporary image, or for a restore
-                      out of it.
+                    description: Timeout for Cinder to copy the volume into the temporary Glance image
+                      or, in a restore, out of it.
                     type: string
                     default: 6h
                     maxLength: 24
@@ -6105,8 +6208,8 @@ spec:
                         + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
                         ''))].all(s, s >= 1 && s <= 2592000)
                   attach:
-                    description: For a Job with a device to start. After that, transport Auto continues
-                      through Glance.
+                    description: Timeout for a Job with an attached device to start. After it, the transport
+                      Auto falls back to Glance.
                     type: string
                     default: 5m
                     maxLength: 24
@@ -6118,7 +6221,7 @@ spec:
                         + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
                         ''))].all(s, s >= 1 && s <= 2592000)
               retryLimit:
-                description: How often a failed step is repeated before the phase becomes Failed. Outages
+                description: Number of retries of a failed step before the phase becomes Failed. Outages
                   do not count.
                 type: integer
                 format: int64
@@ -6191,12 +6294,12 @@ spec:
                 format: int64
                 minimum: 0
               phase:
-                description: Phase of the run. A backup goes through Pending, Snapshotting, Cloning, Imaging,
+                description: Current phase. A backup goes through Pending, Snapshotting, Cloning, Imaging,
                   Transferring, Committing and CleaningUp. A restore goes through Pending, Transferring,
-                  CreatingVolume and CleaningUp; a drill also through Imaging and Comparing. With a device
-                  there is no Imaging, and CreatingVolume comes before Transferring. Queued means that
-                  it waits for a free transfer slot. Both end in Completed, Failed or Canceled. After
-                  that the phase only changes to Deleting.
+                  CreatingVolume and CleaningUp, and a drill also through Imaging and Comparing. The Device
+                  transport skips Imaging, and has CreatingVolume before Transferring. Queued means waiting
+                  for a free transfer slot. The final phase is Completed, Failed or Canceled, and can
+                  only change to Deleting.
                 type: string
                 enum:
                 - Pending
@@ -6214,11 +6317,13 @@ spec:
                 - Failed
                 - Canceled
               conditions:
-                description: Ready (True when Completed), Reconciling (True while the operator works on
-                  it), Stalled (True when someone has to act), Accepted, Banked, CleanedUp.
+                description: Ready is True when the phase is Completed. Reconciling is True while the
+                  operator is working on the object. Stalled is True if manual action is needed. Other
+                  conditions include Accepted, Banked and CleanedUp.
                 type: array
                 items:
-                  description: One statement about the object. `kubectl wait` and GitOps tools read it.
+                  description: A standard Kubernetes condition, which `kubectl wait` and GitOps tools
+                    can read.
                   type: object
                   required:
                   - type
@@ -6228,23 +6333,24 @@ spec:
                   - lastTransitionTime
                   properties:
                     type:
-                      description: 'What the condition is about: Ready, Reconciling, Stalled and others.'
+                      description: Type of the condition, such as Ready, Reconciling or Stalled.
                       type: string
                       maxLength: 316
                     status:
-                      description: True, False or Unknown.
+                      description: 'Status of the condition: True, False or Unknown.'
                       type: string
                       enum:
                       - 'True'
                       - 'False'
                       - Unknown
                     reason:
-                      description: One stable CamelCase word that says why. A script may compare it.
+                      description: Machine-readable reason in CamelCase. It is stable, so scripts can
+                        rely on it.
                       type: string
                       maxLength: 1024
                       minLength: 1
                     message:
-                      description: An explanation for people, with what to do. The wording may change
+                      description: Human-readable explanation, including what to do. The wording may change
                         in any release.
                       type: string
                       maxLength: 32768
@@ -6262,7 +6368,8 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               progress:
-                description: How far the transfer is.
+                description: Progress of the transfer. All byte counts except bytesStored refer to uncompressed
+                  volume data.
                 type: object
                 required:
                 - summary
@@ -6280,7 +6387,8 @@ spec:
                     type: string
                     maxLength: 1024
                   percent:
-                    description: Share of the volume that is done. 100 only if all of it is.
+                    description: Percentage of the volume that has been processed. It is 100 only when
+                      the whole volume is done.
                     type: integer
                     format: int64
                     maximum: 100
@@ -6291,7 +6399,7 @@ spec:
                     format: int64
                     minimum: 0
                   bytesProcessed:
-                    description: Bytes of the volume that are done.
+                    description: Bytes of the volume that have been processed.
                     type: integer
                     format: int64
                     minimum: 0
@@ -6301,7 +6409,8 @@ spec:
                     format: int64
                     minimum: 0
                   bytesReused:
-                    description: Bytes that an earlier backup had already stored.
+                    description: Bytes that were deduplicated, because an earlier backup had already stored
+                      them.
                     type: integer
                     format: int64
                     minimum: 0
@@ -6323,14 +6432,14 @@ spec:
                     format: int64
                     minimum: 0
               backupID:
-                description: 'Id of the backup in the bank: 26 letters and digits that sort by time. For
+                description: 'ID of the backup in the bank: 26 letters and digits that sort by time. For
                   a VolumeBackup it is chosen before anything is created; with the name of the site it
                   identifies the backup at every other site. For a VolumeRestore it is the backup that
                   is restored.'
                 type: string
                 maxLength: 26
                 x-kubernetes-validations:
-                - message: 'must be a backup id: 26 upper-case letters and digits, as in status.backupID
+                - message: 'must be a backup ID: 26 upper-case letters and digits, as in status.backupID
                     of a VolumeBackup'
                   rule: self.matches(r'^[0-9A-HJKMNP-TV-Z]{26}$')
               site:
@@ -6341,12 +6450,13 @@ spec:
                 - message: must be a short name of lower-case letters, digits and -, such as paris-1
                   rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?$')
               project:
-                description: 'The OpenStack project in which the temporary resources are: its id, region
-                  and Keystone.'
+                description: ID, region and Keystone of the OpenStack project that contains the temporary
+                  resources.
                 type: string
                 maxLength: 1024
               cloud:
-                description: Cloud, project and region, for people. The wording may change in any release.
+                description: Human-readable description of the cloud, project and region. The wording
+                  may change in any release.
                 type: string
                 maxLength: 1024
               nodesProject:
@@ -6354,14 +6464,14 @@ spec:
                 type: string
                 maxLength: 1024
               source:
-                description: The backed-up volume, as it was at that time.
+                description: Properties of the backed-up volume at the time of the backup.
                 type: object
                 required:
                 - volumeID
                 - sizeGiB
                 properties:
                   volumeID:
-                    description: Id of the volume in Cinder.
+                    description: ID of the volume in Cinder.
                     type: string
                     maxLength: 64
                     pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
@@ -6400,25 +6510,26 @@ spec:
                     - provider
                     properties:
                       provider:
-                        description: For example luks.
+                        description: Encryption provider, for example luks.
                         type: string
                         maxLength: 1024
                       cipher:
-                        description: For example aes-xts-plain64.
+                        description: Cipher, for example aes-xts-plain64.
                         type: string
                         maxLength: 1024
                       keySizeBits:
-                        description: For example 256.
+                        description: Key size in bits, for example 256.
                         type: integer
                         format: int64
                         maximum: 1048576
                         minimum: 0
                       controlLocation:
-                        description: 'Where the volume is decrypted. front-end: on the server''s host.'
+                        description: Where the volume is decrypted. The value front-end means on the compute
+                          host.
                         type: string
                         maxLength: 1024
                       keyID:
-                        description: Id of the key in the key manager of the volume's own site.
+                        description: ID of the key in the key manager of the volume's own site.
                         type: string
                         maxLength: 64
                         pattern: ^[A-Za-z0-9-]*$
@@ -6427,7 +6538,7 @@ spec:
                     type: string
                     maxLength: 1024
                   snapshotID:
-                    description: Id of the snapshot that the volume was created from, if any.
+                    description: ID of the snapshot that the volume was created from, if any.
                     type: string
                     maxLength: 64
                     pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
@@ -6451,7 +6562,7 @@ spec:
                       maxLength: 65536
                     maxProperties: 1024
                   serverIDs:
-                    description: Ids of the servers that the volume was attached to.
+                    description: IDs of the servers that the volume was attached to.
                     type: array
                     items:
                       type: string
@@ -6459,8 +6570,8 @@ spec:
                       pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
                     maxItems: 4096
               persistentVolumeClaim:
-                description: 'The PersistentVolumeClaim and its PersistentVolume. For a backup: the claim
-                  that has the source. For a restore: the claim that gets the new volume.'
+                description: The PersistentVolumeClaim (PVC) and its PersistentVolume. In a backup, this
+                  is the PVC of the source volume. In a restore, it is the PVC that gets the new volume.
                 type: object
                 required:
                 - name
@@ -6481,14 +6592,14 @@ spec:
                     - message: must be the name of a Kubernetes object in this namespace, such as openstack
                       rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?([.][a-z0-9]([a-z0-9-]*[a-z0-9])?)*$')
                   storageClassName:
-                    description: Its StorageClass; empty for none.
+                    description: StorageClass of the PVC. Empty if it has none.
                     type: string
                     maxLength: 253
                     x-kubernetes-validations:
                     - message: must be the name of a StorageClass, or empty for none
                       rule: self.matches(r'^([a-z0-9]([a-z0-9.-]*[a-z0-9])?)?$')
                   accessModes:
-                    description: Its access modes.
+                    description: Access modes of the PVC.
                     type: array
                     items:
                       type: string
@@ -6499,31 +6610,31 @@ spec:
                       - ReadWriteOncePod
                     maxItems: 4
                   volumeMode:
-                    description: Filesystem or Block.
+                    description: 'Volume mode of the PVC: Filesystem or Block.'
                     type: string
                     default: Filesystem
                     enum:
                     - Filesystem
                     - Block
                   fsType:
-                    description: File system that the PersistentVolume names, if any. `unknown` if the
-                      operator may not read it.
+                    description: File system type of the PersistentVolume, if any. It is `unknown` if
+                      the operator may not read the PersistentVolume.
                     type: string
                     maxLength: 32
                   metadata:
                     description: The labels and annotations that a backup stores, or that a restore gives
-                      to a claim that it creates.
+                      to a PVC that it creates.
                     type: object
                     properties:
                       labels:
-                        description: The labels of the claim, without those that belong to its cluster.
+                        description: Labels of the PVC, except for cluster-specific ones.
                         type: object
                         additionalProperties:
                           type: string
                           maxLength: 65536
                         maxProperties: 1024
                       annotations:
-                        description: The annotations.
+                        description: Annotations of the PVC, except for cluster-specific ones.
                         type: object
                         additionalProperties:
                           type: string
@@ -6537,12 +6648,12 @@ spec:
                           maxLength: 317
                         maxItems: 16
                   creator:
-                    description: 'Only in a restore: what created the backed-up PVC. See docs/databases.md.'
+                    description: What created the backed-up PVC. Set only in a restore. See docs/databases.md.
                     type: object
                     properties:
                       kind:
-                        description: Manifest (a StatefulSet or a deployment tool), Controller, Pod (an
-                          ephemeral volume) or Unknown.
+                        description: 'Kind of creator: Manifest (a StatefulSet or a deployment tool),
+                          Controller, Pod (for an ephemeral volume) or Unknown.'
                         type: string
                         default: Unknown
                         enum:
@@ -6551,7 +6662,7 @@ spec:
                         - Controller
                         - Unknown
                       evidence:
-                        description: The owner, field manager or label that shows it.
+                        description: The owner reference, field manager or label that identifies the creator.
                         type: string
                         maxLength: 512
                       guessed:
@@ -6577,8 +6688,8 @@ spec:
                 type: string
                 maxLength: 64
               transport:
-                description: 'Device, or the image format in which the data goes through Glance: as in
-                  spec.transport, or as Auto chose.'
+                description: 'The transport in use: Device, or the image format in which the data passes
+                  through Glance.'
                 type: string
                 enum:
                 - Device
@@ -6586,14 +6697,14 @@ spec:
                 - Qcow2
                 - Vdi
               noDevice:
-                description: Why the volume is not used as a device, although spec.transport allows that.
+                description: Why the Device transport is not used, although spec.transport allows it.
                 type: object
                 required:
                 - reason
                 - message
                 properties:
                   reason:
-                    description: One stable CamelCase word, for example DriverMissing.
+                    description: Stable, machine-readable reason, for example DriverMissing.
                     type: string
                     maxLength: 1024
                   message:
@@ -6601,20 +6712,21 @@ spec:
                     type: string
                     maxLength: 32768
               transportReason:
-                description: Why this transport was chosen, in one stable CamelCase word, for example
-                  MostlyEmpty.
+                description: Why this transport was chosen, as a stable, machine-readable reason, for
+                  example MostlyEmpty.
                 type: string
                 maxLength: 64
               startTime:
-                description: When the work began.
+                description: When the backup or restore started.
                 type: string
                 format: date-time
               completionTime:
-                description: When the run ended as Completed, Failed or Canceled.
+                description: When the phase became Completed, Failed or Canceled.
                 type: string
                 format: date-time
               outcome:
-                description: How the run ends.
+                description: Result of the backup or restore. It is decided once, before the cleanup of
+                  temporary resources has finished.
                 type: object
                 required:
                 - phase
@@ -6623,18 +6735,18 @@ spec:
                 - time
                 properties:
                   phase:
-                    description: Completed, Failed or Canceled.
+                    description: 'The final phase: Completed, Failed or Canceled.'
                     type: string
                     enum:
                     - Completed
                     - Failed
                     - Canceled
                   reason:
-                    description: One stable CamelCase word that says why.
+                    description: Stable, machine-readable reason in CamelCase.
                     type: string
                     maxLength: 1024
                   message:
-                    description: An explanation for people.
+                    description: Human-readable explanation.
                     type: string
                     maxLength: 32768
                   time:
@@ -6654,7 +6766,7 @@ spec:
                 - retryable
                 properties:
                   reason:
-                    description: One stable CamelCase word, for example QuotaExceeded.
+                    description: Stable, machine-readable reason, for example QuotaExceeded.
                     type: string
                     maxLength: 1024
                   message:
@@ -6662,7 +6774,8 @@ spec:
                     type: string
                     maxLength: 32768
                   requestID:
-                    description: OpenStack's request id (req-...), which the logs of the cloud contain.
+                    description: OpenStack request ID (req-...), for finding the request in the logs of
+                      the cloud.
                     type: string
                     maxLength: 1024
                   time:
@@ -6670,11 +6783,11 @@ spec:
                     type: string
                     format: date-time
                   retryable:
-                    description: True if the operator retries by itself.
+                    description: True if the operator retries automatically.
                     type: boolean
               failures:
-                description: Number of failures in a row. The operator waits longer after each of them.
-                  spec.retryLimit does not limit these, but the tries in intents.
+                description: Number of consecutive failures. The operator backs off longer after each
+                  one. spec.retryLimit applies to the tries in status.intents, not to this number.
                 type: integer
                 format: int64
                 minimum: 0
@@ -6683,16 +6796,19 @@ spec:
                 type: string
                 format: date-time
               delay:
-                description: What has held the run up since its last progress, and for how long.
+                description: What has delayed the backup or restore since it last made progress, and for
+                  how long.
                 type: object
                 required:
                 - state
                 - time
                 properties:
                   state:
-                    description: 'Unobserved: cloud, bank or cluster cannot be read. Failing: a step or
-                      a transfer fails. Waiting: for a Pod, a claim or a resource. Queued: others come
-                      first. Working: the cause is gone, but the run is no further than before.'
+                    description: Kind of delay. Unobserved means that the cloud, bank or cluster cannot
+                      be read. Failing means that a step or transfer is failing. Waiting means that a
+                      Pod, PVC or other resource is not ready. Queued means that other operations are
+                      ahead in the queue. Working means that the cause is resolved, but there is no new
+                      progress yet.
                     type: string
                     enum:
                     - Unobserved
@@ -6701,39 +6817,40 @@ spec:
                     - Queued
                     - Working
                   reason:
-                    description: The latest cause in one stable CamelCase word, for example PodNotStarted.
+                    description: The latest cause as a stable, machine-readable reason, for example PodNotStarted.
                     type: string
                     maxLength: 1024
                   message:
-                    description: The latest cause, for people.
+                    description: Human-readable explanation of the latest cause.
                     type: string
                     maxLength: 32768
                   time:
-                    description: The seconds are counted up to this time.
+                    description: The time up to which the durations of this delay are counted.
                     type: string
                     format: date-time
                   needsPerson:
-                    description: True if the cause stays until someone corrects it.
+                    description: True if manual action is needed to resolve the cause.
                     type: boolean
                   heldSeconds:
-                    description: How long the run was held up, by all causes together.
+                    description: Total delay in seconds, from all causes.
                     type: integer
                     format: int64
                     minimum: 0
                   pausedSeconds:
-                    description: How long it has been Working, or Queued at the same position.
+                    description: Seconds spent in the state Working, or in the state Queued at the same
+                      queue position.
                     type: integer
                     format: int64
                     minimum: 0
                   workedSeconds:
-                    description: How long it had worked before. The more work would be lost, the longer
-                      the run waits.
+                    description: Seconds of work before the delay. The more work would be lost, the longer
+                      the operator waits before it gives up.
                     type: integer
                     format: int64
                     minimum: 0
               furthestBytes:
-                description: The most bytes that any attempt of the present transfer has processed. Only
-                  more than this counts as progress.
+                description: Highest number of bytes that any attempt of the current transfer has processed.
+                  A new attempt counts as progress only after it exceeds this number.
                 type: integer
                 format: int64
                 minimum: 0
@@ -6744,7 +6861,7 @@ spec:
                 minimum: 0
               temporaries:
                 description: Temporary resources that currently exist because of this object. Empty after
-                  the clean-up.
+                  the cleanup.
                 type: array
                 items:
                   description: A temporary resource that currently exists because of this object.
@@ -6754,11 +6871,11 @@ spec:
                   - id
                   properties:
                     kind:
-                      description: snapshot, volume, image, persistentvolume or persistentvolumeclaim.
+                      description: 'Kind of resource: snapshot, volume, image, persistentvolume or persistentvolumeclaim.'
                       type: string
                       maxLength: 1024
                     id:
-                      description: Its id in Cinder or Glance, or its uid in Kubernetes.
+                      description: ID of the resource in Cinder or Glance, or its UID in Kubernetes.
                       type: string
                       maxLength: 64
                       pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
@@ -6768,11 +6885,11 @@ spec:
                       maxLength: 1024
                 maxItems: 64
               intents:
-                description: Actions that the operator has begun. For its own use.
+                description: For internal use. Actions that the operator has started.
                 type: array
                 items:
-                  description: An action that the operator began. After a lost answer it uses this to
-                    find the result.
+                  description: An action that the operator started. If the response is lost, the operator
+                    uses this record to find the result.
                   type: object
                   required:
                   - step
@@ -6787,14 +6904,14 @@ spec:
                       type: string
                       format: date-time
                     tries:
-                      description: How often the action was started because its earlier result failed
-                        or disappeared. Tries before a change of transport do not count.
+                      description: Number of attempts. An action is repeated if its result failed or disappeared.
+                        Attempts before a change of transport do not count.
                       type: integer
                       format: int64
                       default: 1
                       minimum: 0
                     resourceID:
-                      description: Id of the result, if it is known.
+                      description: ID of the result, if it is known.
                       type: string
                       maxLength: 64
                       pattern: ^[A-Za-z0-9._-]*$
@@ -6803,22 +6920,23 @@ spec:
                       type: boolean
                 maxItems: 32
               volumeID:
-                description: Id of the new volume in Cinder. Use the volume only once the phase is Completed.
+                description: ID of the new volume in Cinder. Use the volume only once the phase is Completed.
                 type: string
                 maxLength: 64
                 pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
               imageProven:
-                description: Id of the temporary image that was verified to contain the backup's data.
+                description: ID of the temporary image that was verified to contain the backup's data.
                 type: string
                 maxLength: 64
                 pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
               requiredEncryption:
-                description: How the new volume must be encrypted, if the backup has the plain text of
+                description: How the new volume must be encrypted, if the backup has the plaintext of
                   an encrypted volume.
                 type: string
                 maxLength: 1024
               lost:
-                description: Data that is missing in the bank and was replaced by zeros. Only with spec.salvage.
+                description: Ranges that are missing from the bank and were replaced by zeros. Set only
+                  with spec.salvage.
                 type: object
                 required:
                 - count
@@ -6830,7 +6948,7 @@ spec:
                     format: int64
                     minimum: 1
                   bytes:
-                    description: Bytes in all ranges.
+                    description: Total size of the ranges in bytes.
                     type: integer
                     format: int64
                     minimum: 0
@@ -6860,11 +6978,11 @@ spec:
                 - reason
                 properties:
                   backupID:
-                    description: Id of the backup.
+                    description: ID of the backup.
                     type: string
                     maxLength: 26
                     x-kubernetes-validations:
-                    - message: 'must be a backup id: 26 upper-case letters and digits, as in status.backupID
+                    - message: 'must be a backup ID: 26 upper-case letters and digits, as in status.backupID
                         of a VolumeBackup'
                       rule: self.matches(r'^[0-9A-HJKMNP-TV-Z]{26}$')
                   bank:
@@ -6886,16 +7004,17 @@ spec:
                     type: string
                     format: date-time
                   reason:
-                    description: NewestThatFits if a selector was used, otherwise Named.
+                    description: 'How the backup was chosen: NewestThatFits if a selector was used, and
+                      otherwise Named.'
                     type: string
                     maxLength: 1024
                   message:
-                    description: What was searched.
+                    description: Human-readable description of the search.
                     type: string
                     maxLength: 32768
                   warnings:
-                    description: Newer backups that were passed over, each with its reason, and other
-                      volumes that may have been meant.
+                    description: Warnings about newer backups that were skipped, and about other volumes
+                      that you may have meant.
                     type: array
                     items:
                       description: A warning. It does not stop the restore.
@@ -6905,7 +7024,7 @@ spec:
                       - message
                       properties:
                         reason:
-                          description: One stable CamelCase word, for example VolumeTypeSubstituted.
+                          description: Stable, machine-readable reason, for example VolumeTypeSubstituted.
                           type: string
                           maxLength: 1024
                         message:
@@ -6925,8 +7044,9 @@ spec:
                     type: string
                     maxLength: 1024
                   volumeTypeWhy:
-                    description: Why this type. Requested in spec.target, Mapped by spec.mappings, SameName
-                      as before, what the Claim needs, or the cloud's Default.
+                    description: Why this volume type was chosen. The value is Requested (set in spec.target),
+                      Mapped (by spec.mappings), SameName (as for the backed-up volume), Claim (required
+                      by the PVC) or Default (chosen by the cloud).
                     type: string
                     enum:
                     - Requested
@@ -6939,8 +7059,9 @@ spec:
                     type: string
                     maxLength: 1024
                   availabilityZoneWhy:
-                    description: Why this zone. Requested in spec.target, Mapped by spec.mappings, SameName
-                      as before, what the Claim needs, or the cloud's Default.
+                    description: Why this availability zone was chosen. The value is Requested (set in
+                      spec.target), Mapped (by spec.mappings), SameName (as for the backed-up volume),
+                      Claim (required by the PVC) or Default (chosen by the cloud).
                     type: string
                     enum:
                     - Requested
@@ -6959,7 +7080,7 @@ spec:
                       - message
                       properties:
                         reason:
-                          description: One stable CamelCase word, for example VolumeTypeSubstituted.
+                          description: Stable, machine-readable reason, for example VolumeTypeSubstituted.
                           type: string
                           maxLength: 1024
                         message:
@@ -6968,7 +7089,7 @@ spec:
                           maxLength: 32768
                     maxItems: 16
               plan:
-                description: What a restore would do. Only with spec.dryRun.
+                description: What the restore would do. Set only with spec.dryRun.
                 type: object
                 required:
                 - sizeGiB
@@ -6981,8 +7102,8 @@ spec:
                     format: int64
                     minimum: 0
                   bytesToMove:
-                    description: 'Bytes to transfer from the bank: only used data, or everything with
-                      Raw.'
+                    description: Bytes to transfer from the bank. This is only the used data, or the whole
+                      volume with the transport Raw.
                     type: integer
                     format: int64
                     minimum: 0
@@ -6991,17 +7112,18 @@ spec:
                     type: object
                     properties:
                       volumes:
-                        description: Number of volumes.
+                        description: Number of volumes that the project can still create.
                         type: integer
                         format: int64
                         minimum: 0
                       volumeGiB:
-                        description: GiB of volumes.
+                        description: Remaining volume capacity in GiB.
                         type: integer
                         format: int64
                         minimum: 0
                   chunks:
-                    description: Whether the data of the backup exists.
+                    description: Result of checking that the chunks of the backup exist. Their data is
+                      not read.
                     type: object
                     required:
                     - total
@@ -7038,7 +7160,7 @@ spec:
                       - message
                       properties:
                         reason:
-                          description: One stable CamelCase word, for example VolumeTypeSubstituted.
+                          description: Stable, machine-readable reason, for example VolumeTypeSubstituted.
                           type: string
                           maxLength: 1024
                         message:
@@ -7056,11 +7178,11 @@ spec:
                     type: string
                     maxLength: 26
                     x-kubernetes-validations:
-                    - message: 'must be a backup id: 26 upper-case letters and digits, as in status.backupID
+                    - message: 'must be a backup ID: 26 upper-case letters and digits, as in status.backupID
                         of a VolumeBackup'
                       rule: self.matches(r'^[0-9A-HJKMNP-TV-Z]{26}$')
                   transport:
-                    description: 'Deprecated: use status.transport. Unset with a device.'
+                    description: 'Deprecated: use status.transport. Unset with the Device transport.'
                     type: string
                     enum:
                     - Raw
@@ -7087,7 +7209,7 @@ spec:
                     format: int64
                     minimum: 1
                   bytes:
-                    description: Bytes in all ranges.
+                    description: Total size of the ranges in bytes.
                     type: integer
                     format: int64
                     minimum: 0
@@ -7100,7 +7222,7 @@ spec:
                       pattern: ^[0-9]{1,19}-[0-9]{1,19}$
                     maxItems: 100
               swap:
-                description: How far the claim is on its way to the new volume. Only with the modes Reserve
+                description: Progress of binding the PVC to the new volume. Set only with the modes Reserve
                   and Replace.
                 type: object
                 required:
@@ -7108,9 +7230,10 @@ spec:
                 - time
                 properties:
                   stage:
-                    description: 'Reserved: the new volume is whole, and waits for the claim. Only with
-                      the mode Replace follow Committed (so are all of the set, and the checks have passed),
-                      Closed (no new Pod can use the old claim) and Stopped (none uses it).'
+                    description: Current stage. Reserved means that the new volume is fully restored and
+                      waits for the PVC. The other stages occur only with the mode Replace. Committed
+                      means that all volumes of the set are restored and the checks have passed. Closed
+                      means that no new Pod can use the old PVC. Stopped means that no Pod uses it.
                     type: string
                     enum:
                     - Reserved
@@ -7122,26 +7245,26 @@ spec:
                     type: string
                     format: date-time
                   oldVolume:
-                    description: The PersistentVolume that the claim had. It is kept, with the reclaim
+                    description: The previous PersistentVolume of the PVC. It is kept with the reclaim
                       policy Retain.
                     type: string
                     maxLength: 253
                   oldVolumeID:
-                    description: Id of its volume in Cinder.
+                    description: Cinder ID of the previous volume.
                     type: string
                     maxLength: 64
                   claimUID:
-                    description: Uid of the old claim.
+                    description: UID of the old PVC.
                     type: string
                     maxLength: 64
                   claimFields:
-                    description: Owners, size and data source of the old claim, as JSON. The new claim
-                      gets them.
+                    description: Owners, size and data source of the old PVC, as JSON. The new PVC gets
+                      them.
                     type: string
                     maxLength: 8192
                   statefulSet:
-                    description: The StatefulSet whose Pod used the old claim, until it was told that
-                      the new claim is bound.
+                    description: The StatefulSet whose Pod used the old PVC. It is cleared once the StatefulSet
+                      has been notified that the new PVC is bound.
                     type: string
                     maxLength: 253
                   restartsPods:
@@ -7149,10 +7272,11 @@ spec:
                       it again.
                     type: boolean
                   decision:
-                    description: 'Bound: the PVC has the new volume, and waits for its set. Confirmed:
-                      the set keeps its new volumes, and cannot be canceled. Withdrawing and Withdrawn:
-                      the set makes sure that no Pod has started on a new volume. Reverting: none has,
-                      and the PVC gets its old volume back.'
+                    description: Whether the rollback is kept or reverted. Bound means that the PVC has
+                      the new volume and waits for the rest of its set. Confirmed means that the set keeps
+                      its new volumes and cannot be canceled. In Withdrawing and Withdrawn, the operator
+                      makes sure that no Pod has started on a new volume. Reverting means that no Pod
+                      has, and the PVC gets its old volume back.
                     type: string
                     enum:
                     - Bound
@@ -7161,26 +7285,26 @@ spec:
                     - Withdrawn
                     - Reverting
                   cause:
-                    description: Why the swap began to withdraw.
+                    description: Why the operator began to revert the rollback.
                     type: string
                     maxLength: 1500
                   lastProgressTime:
-                    description: When the swap last made progress.
+                    description: When the replacement of the volume last made progress.
                     type: string
                     format: date-time
               sizeGiB:
-                description: Size of the new volume in GiB, if its claim needs more than spec.target.sizeGiB
-                  or the backup give.
+                description: Size of the new volume in GiB, if its PVC requires more than spec.target.sizeGiB
+                  or the size of the backup.
                 type: integer
                 format: int64
                 minimum: 0
               empty:
-                description: True if the bank has no backup of the claim, so that it gets an empty volume,
-                  as emptyIfNone asks.
+                description: True if the PVC gets an empty volume, because emptyIfNone is set and the
+                  bank has no backup of it.
                 type: boolean
               drill:
                 description: 'Deprecated: use status.transport, status.different and condition Verified.
-                  Unset with a device.'
+                  Unset with the Device transport.'
                 type: object
                 required:
                 - transport
@@ -7193,14 +7317,14 @@ spec:
                     - Qcow2
                     - Vdi
                   transportReason:
-                    description: Why this format was chosen, if it is that of status.transport.
+                    description: Why this format was chosen, if it is the same as status.transport.
                     type: string
                     maxLength: 128
                   compared:
                     description: True if the whole volume was compared.
                     type: boolean
                   different:
-                    description: Where it differs from the backup.
+                    description: The ranges in which the volume differs from the backup.
                     type: object
                     required:
                     - count
@@ -7213,7 +7337,7 @@ spec:
                         format: int64
                         minimum: 1
                       differentBytes:
-                        description: Bytes in all ranges.
+                        description: Total size of the ranges in bytes.
                         type: integer
                         format: int64
                         minimum: 0
@@ -7228,12 +7352,12 @@ spec:
                           - lastByte
                           properties:
                             firstByte:
-                              description: Its first byte, counted from 0.
+                              description: Offset of the first byte, counted from 0.
                               type: integer
                               format: int64
                               minimum: 0
                             lastByte:
-                              description: Its last byte.
+                              description: Offset of the last byte.
                               type: integer
                               format: int64
                               minimum: 0

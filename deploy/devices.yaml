@@ -1,4 +1,4 @@
-# Beside cinderbank.yaml, so that Jobs can read and write volumes as block devices (docs/transport.md).
+# Apply with cinderbank.yaml, so that Jobs can read and write volumes as block devices (docs/transport.md).
 # Rendered from deploy/chart by `make manifest`. Do not edit.
 ---
 # Source: cinderbank/templates/devices.yaml
@@ -20,13 +20,13 @@ spec:
   matchConditions:
   - name: the-operator
     expression: request.userInfo.username.matches('^system:serviceaccount:[^:]+:cinderbank-operator$')
-  # Whoever may create Pods and any PersistentVolume can mount the files of a node, by one with a hostPath.
+  # Anyone who may create Pods and arbitrary PersistentVolumes can mount the files of a node through a hostPath volume.
   validations:
   - expression: object == null || (has(object.spec.csi) && object.spec.csi.driver == 'cinder.csi.openstack.org')
     message: cinderbank may create only PersistentVolumes of the Cinder CSI driver
   - expression: >-
       object == null || (object.spec.?claimRef.?namespace.orValue('') != '' && object.spec.?claimRef.?name.orValue('') != '')
-    message: cinderbank may create only PersistentVolumes that are reserved for a claim
+    message: cinderbank may create only PersistentVolumes that are reserved for a PVC
   - expression: oldObject == null || oldObject.metadata.name.matches('^(cinderbank-device|restored)-')
     message: cinderbank may delete only its own PersistentVolumes
 ---
@@ -51,7 +51,7 @@ metadata:
     app.kubernetes.io/name: cinderbank
     app.kubernetes.io/part-of: cinderbank
 rules:
-- apiGroups: [""]  # one for each volume that a Job gets; an admission policy limits this right
+- apiGroups: [""]  # one for each volume that a Job gets; restricted by an admission policy
   resources: ["persistentvolumes"]
   verbs: ["get", "create", "delete"]
 - apiGroups: [""]  # whether a node is in the zone of the volume

@@ -1,4 +1,4 @@
-# Beside cinderbank.yaml, for backups and restores of PersistentVolumeClaims (docs/kubernetes-volumes.md).
+# Apply with cinderbank.yaml, for backups and restores of PersistentVolumeClaims (docs/kubernetes-volumes.md).
 # Rendered from deploy/chart by `make manifest`. Do not edit.
 ---
 # Source: cinderbank/templates/persistent-volumes.yaml
@@ -20,13 +20,13 @@ spec:
   matchConditions:
   - name: the-operator
     expression: request.userInfo.username.matches('^system:serviceaccount:[^:]+:cinderbank-operator$')
-  # Whoever may create Pods and any PersistentVolume can mount the files of a node, by one with a hostPath.
+  # Anyone who may create Pods and arbitrary PersistentVolumes can mount the files of a node through a hostPath volume.
   validations:
   - expression: object == null || (has(object.spec.csi) && object.spec.csi.driver == 'cinder.csi.openstack.org')
     message: cinderbank may create only PersistentVolumes of the Cinder CSI driver
   - expression: >-
       object == null || (object.spec.?claimRef.?namespace.orValue('') != '' && object.spec.?claimRef.?name.orValue('') != '')
-    message: cinderbank may create only PersistentVolumes that are reserved for a claim
+    message: cinderbank may create only PersistentVolumes that are reserved for a PVC
   - expression: oldObject == null || oldObject.metadata.name.matches('^(cinderbank-device|restored)-')
     message: cinderbank may delete only its own PersistentVolumes
 ---
@@ -52,7 +52,7 @@ metadata:
     app.kubernetes.io/name: cinderbank
     app.kubernetes.io/part-of: cinderbank
 rules:
-- apiGroups: [""]  # get: which Cinder volume a claim has; create, delete: those of our restores
+- apiGroups: [""]  # get: find the Cinder volume of a PVC; create, delete: restored volumes
   resources: ["persistentvolumes"]
   verbs: ["get", "create", "delete"]
 - apiGroups: [""]  # whether the driver's nodes know the zone of a new volume
@@ -71,7 +71,7 @@ metadata:
     app.kubernetes.io/name: cinderbank
     app.kubernetes.io/part-of: cinderbank
 rules:
-- apiGroups: [""]  # new claims that name a policy; without this right it lists them every two minutes
+- apiGroups: [""]  # new PVCs that name a policy; without this permission, the operator lists them every two minutes
   resources: ["persistentvolumeclaims"]
   verbs: ["watch"]
 ---

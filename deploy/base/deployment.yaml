@@ -10,7 +10,7 @@ metadata:
     app.kubernetes.io/name: cinderbank
     app.kubernetes.io/part-of: cinderbank
 spec:
-  # One works, the others stand by (replicas.yaml). So an update starts the new Pod first.
+  # Only the leader is active (replicas.yaml), so an update can start the new Pod first.
   replicas: 1
   strategy:
     type: RollingUpdate

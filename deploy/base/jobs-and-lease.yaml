@@ -2,7 +2,7 @@
 # Successor: deploy/cinderbank.yaml, or the chart.
 ---
 # Source: cinderbank/templates/running.yaml
-# The operator writes here how many backups and restores are not finished.
+# The operator records the number of unfinished backups and restores here.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -12,7 +12,7 @@ metadata:
     app.kubernetes.io/part-of: cinderbank
 ---
 # Source: cinderbank/templates/jobs.yaml
-# What the operator makes in its own namespace and in no other: Jobs with what belongs to them, and notes.
+# Permissions in the operator's own namespace, for Jobs, their related objects, and bookkeeping.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -31,12 +31,12 @@ rules:
 - apiGroups: [""]  # delete: a Pod whose node is lost
   resources: ["pods"]
   verbs: ["list", "delete"]
-- apiGroups: [""]  # how far a job is
+- apiGroups: [""]  # read the progress of a Job
   resources: ["pods/log"]
   verbs: ["get"]
-- apiGroups: [""]  # what a job is to do, with its credentials; it goes with the Job
+- apiGroups: [""]  # the task and credentials of a Job; deleted with the Job
   resources: ["secrets"]
-  verbs: ["get", "create", "patch"]  # patch: S3 keys that are renewed while it runs
+  verbs: ["get", "create", "patch"]  # patch: S3 credentials that are renewed while it runs
 - apiGroups: [""]  # what deleted namespaces have left in a cloud
   resources: ["configmaps"]
   verbs: ["list", "create", "delete"]
@@ -49,7 +49,7 @@ rules:
   verbs: ["create", "list"]
 ---
 # Source: cinderbank/templates/replicas.yaml
-# Only the operator that holds the Lease `cinderbank-operator` works, also while an update replaces a single one.
+# Leader election. Only the holder of the Lease `cinderbank-operator` is active, even during a rolling update.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -58,7 +58,7 @@ metadata:
     app.kubernetes.io/name: cinderbank
     app.kubernetes.io/part-of: cinderbank
 rules:
-- apiGroups: ["coordination.k8s.io"]  # a right to create cannot be limited to a name
+- apiGroups: ["coordination.k8s.io"]  # the create verb cannot be limited to a name
   resources: ["leases"]
   verbs: ["create"]
 - apiGroups: ["coordination.k8s.io"]
@@ -99,7 +99,7 @@ subjects:
   name: cinderbank-operator
 ---
 # Source: cinderbank/templates/jobs.yaml
-# What the operator makes the Pods of its Jobs from; it adds arguments and the job's Secret.
+# The template for the Pods of Jobs. The operator adds the arguments and the Job's Secret.
 apiVersion: v1
 kind: PodTemplate
 metadata:

@@ -2,8 +2,8 @@
 # Successor: deploy/cinderbank.yaml, or the chart.
 ---
 # Source: cinderbank/templates/users.yaml
-# Whoever may view or edit a namespace may do so with our kinds: these aggregate into the cluster's
-# own roles view, edit and admin. Nobody but the operator writes status.
+# Roles for users. They aggregate into the built-in roles view, edit and admin, so anyone who may view or edit a
+# namespace has the same access to its cinderbank resources. Only the operator writes the status.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -33,6 +33,6 @@ rules:
 - apiGroups: ["cinderbank.io"]
   resources: ["volumebackups", "volumerestores", "backupbanks", "bankchecks", "volumebackuppolicies"]
   verbs: ["create", "update", "patch", "delete", "deletecollection"]
-- apiGroups: ["cinderbank.io"]  # what the operator mirrors is nobody's to write; deleted, it comes back
+- apiGroups: ["cinderbank.io"]  # only the operator writes RecoveryPoints, and it recreates deleted ones
   resources: ["recoverypoints"]
   verbs: ["delete", "deletecollection"]

@@ -89,7 +89,7 @@ def test_a_class_that_cannot_be_read_is_a_warning(is_hidden):
     site = site_with(replace(CLAIM, reclaim_policy=ReclaimPolicy.INHERIT))
     site.claims.classes = {}
     site.faults.fail_next("find_class", Forbidden("no"), times=99 * is_hidden)
-    assert ("may not read" in warnings(run(site))["StorageClassNotUsed"]) is is_hidden
+    assert ("lacks permission to read" in warnings(run(site))["StorageClassNotUsed"]) is is_hidden
     assert site.claims.made[0].reclaim_policy is ReclaimPolicy.RETAIN
 
 

@@ -223,7 +223,9 @@ def test_a_late_cancel_gives_the_old_volume_back_but_deletes_no_claim_of_another
     site.edit(back, cancel=True)
     assert site.run() and outcomes([back]) == ["Canceled"]
     assert site.claims.volume_of("data-1") == ("other" if is_taken_by_another else site.first[2])
-    assert (f"kept as PersistentVolume {site.first[2]}" in back.record.memory.outcome.message) == is_taken_by_another
+    assert (
+        f"retained as PersistentVolume {site.first[2]}" in back.record.memory.outcome.message
+    ) == is_taken_by_another
 
 
 def test_an_undo_that_ends_half_way_leaves_its_volume_to_no_later_claim():

@@ -204,7 +204,7 @@ def test_three_replicas_go_back_and_forth(stage: Stage, tmp_path: Path) -> None:
                 running.operator.start()
             with person.running(*rollback) as command:
                 names = restores(shop)
-                wait_for(command, lambda: "is at work" in command.log.read_text(), "the command to go on")
+                wait_for(command, lambda: "it is in progress" in command.log.read_text(), "the command to go on")
                 shop.databases[2].run("rm", "/tmp/linger")
                 assert command.process.wait(LIMIT_SECONDS) == 0
         assert {each: status["phase"] for each, status in restores(shop).items()} == dict.fromkeys(names, "Completed")

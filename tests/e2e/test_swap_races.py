@@ -227,7 +227,7 @@ def test_no_pod_starts_on_an_empty_volume_in_thirty_swaps(app, is_synced):
             said = app.swap(*words, meanwhile=None if number % 3 else lambda: app.request(5))
             assert "The Pods are ready again" in said
             if app.gib == 5:
-                assert "does not fit" in app.swap(*app.undo_of_last_swap(), code=1)
+                assert "does not match" in app.swap(*app.undo_of_last_swap(), code=1)
                 app.request(1)
     ours = {
         it["metadata"]["name"] for it in app.team.items("pv") if it["spec"]["claimRef"]["namespace"] == app.team.name

@@ -268,7 +268,7 @@ def test_a_volume_is_backed_up_protected_and_its_backup_deleted(browser: Browser
         browser.wait("Backups 2 ", "#backups")
         assert tomb("site-a", backup_id) not in bucket.keys(namespace.name)
         browser.click(f"Delete backup {name}")
-        browser.wait(f"Backup {backup_id} of volume '{volume}' is deleted from the bank for ever", "dialog")
+        browser.wait(f"Backup {backup_id} of volume '{volume}' is deleted from the bank permanently", "dialog")
         browser.click("Delete backup")
         namespace.wait_gone("vbk", name, seconds=600)
         browser.wait("Backups 1 ", "#backups")

@@ -188,9 +188,9 @@ class FakeBank:
             if session.has_tombstone or not (session.manifest or session.sealed):
                 continue
             if session.source is None or not session.manifest:
-                return f"backup {backup_id} may be of this claim, and cannot be read"
+                return f"backup {backup_id} may belong to this PVC, and cannot be read"
             if claim in (lineage.claim_of(tags, session.source.metadata) for tags in (session.tags, {})):
-                return f"backup {backup_id} is of claim {'/'.join(claim)}"
+                return f"backup {backup_id} belongs to PVC {'/'.join(claim)}"
         return ""
 
     def find_chunks(self, site: str, backup_id: BackupId) -> ChunksFound:

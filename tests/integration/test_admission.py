@@ -180,7 +180,7 @@ def test_it_creates_no_other_volume(operator: Installed) -> None:
     for_anyone = operator.volume("new")
     del for_anyone["spec"]["claimRef"]
     for volume in (for_anyone, operator.volume("new", namespace="")):
-        assert "reserved for a claim" in operator.creates(volume)
+        assert "reserved for a PVC" in operator.creates(volume)
     assert "namespaces that it serves" in operator.creates(operator.volume("new", namespace=operator.other.name))
 
 

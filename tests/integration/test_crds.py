@@ -253,7 +253,7 @@ BAD: list[tuple[str, Object, str]] = [
     (
         "backup id",
         restore(source={"backupRef": None, "bank": {"bankRef": {"name": "m"}, "backupID": "../x"}}),
-        "must be a backup id: 26 upper-case letters and digits",
+        "must be a backup ID: 26 upper-case letters and digits",
     ),
     ("size", restore(target={"sizeGiB": 0}), "greater than or equal to 1"),
     ("metadata key", restore(target={"metadata": {"k" * 256: ""}}), "1 to 255 characters"),
@@ -408,9 +408,9 @@ def test_each_way_into_a_claim_is_accepted(cluster: Cluster, namespace: Namespac
 @pytest.mark.parametrize(
     ("body", "words"),
     [
-        (into_claim({"mode": "Replace"}), "the mode Replace, and no other, needs oldVolume"),
-        (into_claim({"oldVolume": "pv"}), "the mode Replace, and no other, needs oldVolume"),
-        (into_claim({**REPLACE, "mode": "Reserve"}), "the mode Replace, and no other, needs oldVolume"),
+        (into_claim({"mode": "Replace"}), "the mode Replace needs oldVolume, and other modes forbid it"),
+        (into_claim({"oldVolume": "pv"}), "the mode Replace needs oldVolume, and other modes forbid it"),
+        (into_claim({**REPLACE, "mode": "Reserve"}), "the mode Replace needs oldVolume, and other modes forbid it"),
         (into_claim({"mode": "Reserve", "set": SET}), "set needs the mode Replace"),
         (into_claim({**REPLACE, "set": {**SET, "size": 0}}), "greater than or equal to 1"),
         (into_claim(REPLACE, drill=True), "with drill, only volumeType"),

@@ -182,7 +182,7 @@ def test_an_uninstallation_warns_while_work_runs(folder: Path, beside: Namespace
     kubeconfig = site.cluster.kubeconfig_for_service_account(beside.name, OPERATOR_ACCOUNT)
     operator = OperatorProcess(kubeconfig, folder / "operator.log", {"CINDERBANK_NAMESPACES": beside.name})
     waiting = backup("db", source={"volumeID": "11111111-2222-4333-8444-555555555555"})
-    warning = "cinderbank is removed while work runs (backups: 1, restores: 0)"
+    warning = "cinderbank is being uninstalled with unfinished operations (backups: 1, restores: 0)"
 
     def would_say() -> str:
         return run(

@@ -139,7 +139,7 @@ def a_rollback_shows_its_plan_asks_and_restarts_once(shop):
     assert shop.restarts() == 1 and all(each.name in said and each.id in said for each in old) and "Closed" in said
     assert shop.team.reclaim_policy(shop.disks[0]) == "Delete"
     assert old[0].name in shop.runs(f"describe {shop.names()[0]}")
-    shop.runs(said.split("To go back: `cinderbank ")[1].split("`")[0] + " --yes")
+    shop.runs(said.split("To undo: `cinderbank ")[1].split("`")[0] + " --yes")
     shop.has("live")
     assert "problem" not in shop.runs("get restores")
     assert shop.shown() == (["data-db-0", "data-db-0", "wal", "wal"], [], [])
@@ -156,9 +156,9 @@ def a_second_rollback_is_deliberate_and_an_undo_never_toggles(shop):
     shop.runs(UNDO)
     said = shop.runs(UNDO)
     shop.has("again")
-    assert "undone already" in said and shop.restarts() == 3
+    assert "already undone" in said and shop.restarts() == 3
     shop.runs(redo := said.split("`cinderbank ")[-1].split("`")[0] + " --yes")
-    assert "undone already" in shop.runs(redo)
+    assert "already undone" in shop.runs(redo)
     shop.has("second")
     shop.runs(UNDO)
     shop.has("again")
@@ -175,7 +175,7 @@ def a_run_that_lacks_a_claim_is_passed_over_also_without_objects(shop):
     for raw in shop.site.all("VolumeBackup", "VolumeBackupPolicy"):
         shop.kube.drop(object_path(raw["kind"], "team", raw["metadata"]["name"]))
     shop.site.run(16 * MINUTE)
-    assert "is passed over" in shop.runs(REPLACE)
+    assert "is skipped" in shop.runs(REPLACE)
     shop.has("second")
     assert "different runs" in shop.runs(f"{REPLACE} --mixed-runs")
     shop.has("third", "second")
@@ -201,7 +201,9 @@ def a_stateful_set_needs_backups_of_its_replicas_but_not_of_idle_ones(shop):
             claim_path("team"), {"metadata": {"name": name}, "spec": merged(claim["spec"], {"volumeName": None})}
         )
     said = shop.runs("restore --statefulset db --replace --yes")
-    assert "scaled-down replicas have no such backup, and stay: data-db-1" in said and "extra" not in said
+    assert (
+        "scaled-down replicas have no matching backup, and are not changed: data-db-1" in said and "extra" not in said
+    )
     shop.has("second", "live")
     shop.kube.merge_patch(f"{STATEFUL_SETS}/db", {"spec": {"replicas": 2}})
     assert "Not possible: data-db-1" in shop.runs("restore --statefulset db --replace --yes", 1)
@@ -256,14 +258,14 @@ def a_missing_right_is_named(shop):
 
     urllib3.PoolManager.urlopen = refusing
     for plural in ("pods", "persistentvolumeclaims"):
-        assert f"the right to list {plural} in namespace team" in shop.runs(REPLACE, 66)
+        assert f"permission to list {plural} in namespace team" in shop.runs(REPLACE, 66)
     assert not shop.restores()
 
 
 def a_rollback_is_killed_at_every_request(shop):
     def check(said):
         shop.has("second")
-        assert shop.phases() == ["Completed"] * 2 and shop.restarts() == 1 and "To go back" in said
+        assert shop.phases() == ["Completed"] * 2 and shop.restarts() == 1 and "To undo" in said
 
     kill_at_every_request(shop, f"{REPLACE} --as-of 1h", check)
 
@@ -271,7 +273,7 @@ def a_rollback_is_killed_at_every_request(shop):
 def an_undo_is_killed_at_every_request(shop):
     def check(said):
         shop.has("live")
-        assert shop.phases() == ["Completed"] * 4 and shop.restarts() == 2 and "To go back" in said
+        assert shop.phases() == ["Completed"] * 4 and shop.restarts() == 2 and "To undo" in said
 
     shop.runs(REPLACE)
     shop.has("second")
@@ -295,7 +297,7 @@ def a_lost_cluster_gets_the_last_volume_of_each_claim(shop):
     assert "Do not sync yet" in shop.runs("restore --all --claims --yes")
     said = shop.runs(RESERVE)
     assert "(web-root)" in said and "may begin" in said and not shop.kube.stored(claim_path("team"))
-    assert "Create the claim wal" in shop.runs(f"wait {' '.join(shop.names())}")
+    assert "Create the PVC wal" in shop.runs(f"wait {' '.join(shop.names())}")
     assert "Reserved" in shop.runs(f"describe {shop.names()[0]}") and "Nothing was found" in shop.runs(
         "get restores --problems"
     )
@@ -349,7 +351,7 @@ def an_empty_volume_does_not_count_as_restored(shop):
 
 def each_namespace_restores_with_its_own_bank(shop):
     shop.lose_the_cluster()
-    assert "but of: team" in shop.runs("restore --all --claims -n spare --yes", 64)
+    assert "it has PVCs of: team" in shop.runs("restore --all --claims -n spare --yes", 64)
     said = shop.runs(f"{RESERVE} --map-namespace team=nowhere", 1)
     assert "cinderbank init -n nowhere" in said and not shop.restores()
     shop.runs(f"{RESERVE} --map-namespace team=spare --map-class old=fast --map-zone a=nova --map-type b=ssd")

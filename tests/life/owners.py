@@ -92,7 +92,7 @@ def a_copy_deletes_only_its_own(scene, **options):
 
     apply_the_bank_again(scene, copy, site="staging")
     copy.run(2 * HOUR)
-    assert before <= scene.stored() and "is of site staging" in retention_of(copy).message
+    assert before <= scene.stored() and "belongs to site staging" in retention_of(copy).message
 
 
 def a_copy_deletes_none_of_an_earlier_release(scene):

@@ -83,7 +83,9 @@ def describe_shows_the_backups_that_no_rule_covers(scene):
         scene.runs(f"restore --statefulset db {option} --yes")
         scene.site.run(MINUTE)
         scene.run_policy()
-    assert "VolumesNotSelected: the rules are not applied to 1 VolumeBackups" in scene.runs("describe policy/db")
+    assert "VolumesNotSelected: the retention rules are not applied to 1 VolumeBackups" in scene.runs(
+        "describe policy/db"
+    )
 
 
 prepare = Scene

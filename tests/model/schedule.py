@@ -125,7 +125,7 @@ class Schedule:
             home.store.delete(key)
         home.own, home.completed, home.freed = set(), set(), set()
         home.bank += 1
-        # Deletions end with the bank; new ones wait until all is there (docs/banks.md).
+        # Deletions end with the bank; new ones wait until all is there (docs/copies.md).
         self._processes = [p for p in self._processes if p.kind not in ("delete", "discard")]
         working = {process.session for process in self._processes}
         home.cut_off = {s for s in home.started if s in working or s not in home.known}

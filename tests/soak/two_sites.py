@@ -34,7 +34,7 @@ SAY_SECONDS = 60.0
 
 
 def site_policy(bucket: str, prefix: str, site: str) -> dict[str, Any]:
-    """The rights of docs/security.md, "Buckets, prefixes and keys", in AWS's words."""
+    """The rights of docs/security.md, "Harden an installation", in AWS's words."""
     objects = f"arn:aws:s3:::{bucket}/{prefix}"
     rows: list[tuple[list[str], list[str]]] = [
         (["s3:ListBucket"], [f"arn:aws:s3:::{bucket}"]),

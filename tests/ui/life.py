@@ -148,7 +148,7 @@ def a_backup_is_canceled_and_retried(page):
 def a_deletion_takes_the_data_and_spares_what_has_changed(page):
     files, [row] = page.team.disks["files"], page.rows("backups", volume="files", bank="main")
     plan = page.plan("delete", what="backup", name=row["name"])
-    assert "from the bank for ever" in plan["effect"] and "only usable backup" in plan["warnings"][0], plan
+    assert "from the bank permanently" in plan["effect"] and "only usable backup" in plan["warnings"][0], plan
     page.change("VolumeBackup", row["name"], hold=True)
     with pytest.raises(InvalidSpec, match="is held"):
         page.deeds.confirm(plan)
@@ -222,7 +222,7 @@ def claims_that_were_frozen_together_go_back_together(page):
     assert page.plan("rollback", **first, others="absent")["problem"]["reason"] == "NoBackupFits"
     plan, _ = page.do("rollback", "create", **first)
     assert plan["lines"]["Pods that restart"] == "db-0, wal-0" and len(page.new) == 2
-    with pytest.raises(InvalidSpec, match="another restore is at work"):
+    with pytest.raises(InvalidSpec, match="another restore is in progress"):
         page.deeds.confirm(alone)
     page.site.run(10 * MINUTE)
     assert page.contents() == ["first"] * 2 and page.site.plane.history.count("stop") == 2

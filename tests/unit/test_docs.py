@@ -79,7 +79,8 @@ def test_the_figures_of_the_readme_are_those_of_the_benchmark() -> None:
 
 
 def test_the_page_on_security_names_every_resource_that_a_role_opens() -> None:
-    section = (ROOT / "docs/security.md").read_text().split("## The operator's rights")[1].split("\n## ")[0].lower()
+    section = (ROOT / "docs/reference/rbac.md").read_text().split("## Operator permissions")[1]
+    section = section.split("\n## ")[0].lower()
     objects = [
         each for path in ROOT.glob("deploy/*.yaml") for each in yaml.load_all(path.read_text(), yaml.CSafeLoader)
     ]

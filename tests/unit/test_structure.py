@@ -37,7 +37,7 @@ def test_nobody_waits_inside_the_sdk(path: Path) -> None:
     assert not re.search(r"\bwait_for_(status|delete|server|image|volume)\b", path.read_text())
 
 
-@pytest.mark.parametrize("page", ["ARCHITECTURE.md", "CONTRIBUTING.md", "docs/internals.md", "docs/security.md"])
+@pytest.mark.parametrize("page", ["ARCHITECTURE.md", "CONTRIBUTING.md", "docs/internals.md", "docs/security-checks.md"])
 def test_the_files_that_a_newcomer_is_sent_to_exist(page: str) -> None:
     named = re.findall(r"`([\w./-]+(?:\.py|/))`", (ROOT / page).read_text())
     assert named

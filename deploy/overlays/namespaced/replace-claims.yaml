@@ -28,7 +28,7 @@ spec:
     expression: oldObject.metadata.?annotations.orValue({})
   - name: phase
     expression: oldObject.?status.?phase.orValue('')
-  - name: isUnchanged  # as in the dry run that tests this right
+  - name: isUnchanged  # as in the dry run that tests this permission
     expression: object.spec == oldObject.spec && variables.annotations == variables.oldAnnotations
   validations:
   - expression: >-
@@ -68,8 +68,8 @@ spec:
       [[dyn(object.spec.claimRef), dyn(oldObject.spec.claimRef)], [dyn(oldObject.spec.claimRef), dyn(object.spec.claimRef)]].all(two,
         two[0].all(key, key in ["uid"] || (key in two[1] && two[0][key] == two[1][key])))))
     message: >-
-      cinderbank may only free a Released PersistentVolume that it has kept, for a claim of the same namespace and name, and
-      take that back
+      cinderbank may only free a Released PersistentVolume that it has retained, for a PVC of the same namespace and name, or
+      revert that change
     reason: Forbidden
 ---
 # Source: cinderbank/templates/replace-volumes.yaml
@@ -225,7 +225,7 @@ metadata:
     app.kubernetes.io/name: cinderbank
     app.kubernetes.io/part-of: cinderbank
 rules:
-- apiGroups: [""]  # keep the old volume of a claim, and give it back; an admission policy limits this right
+- apiGroups: [""]  # retain the old volume of a PVC, and rebind it; restricted by an admission policy
   resources: ["persistentvolumes"]
   verbs: ["patch"]
 ---
@@ -247,7 +247,7 @@ subjects:
   namespace: cinderbank-system
 ---
 # Source: cinderbank/templates/replace-claims.yaml
-# Admission policies limit these rights.
+# Admission policies restrict these permissions.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -256,10 +256,10 @@ metadata:
     app.kubernetes.io/name: cinderbank
     app.kubernetes.io/part-of: cinderbank
 rules:
-- apiGroups: [""]  # our finalizer, which holds the old claim until none of a set is in use
+- apiGroups: [""]  # set the finalizer that holds the old PVC until no PVC of the set is in use
   resources: ["persistentvolumeclaims"]
   verbs: ["patch"]
-- apiGroups: [""]  # those that use the old claim
+- apiGroups: [""]  # restart the Pods that use the old PVC
   resources: ["pods"]
   verbs: ["list", "delete"]
 - apiGroups: [""]  # whether the new PVC would be admitted once the old one is gone
@@ -268,7 +268,7 @@ rules:
 - apiGroups: ["apps"]  # whether their volumeClaimTemplates fit the new volume
   resources: ["statefulsets"]
   verbs: ["list"]
-- apiGroups: ["apps"]  # ends the back-off of a StatefulSet that could not create Pods on the old claims
+- apiGroups: ["apps"]  # ends the back-off of a StatefulSet that could not create Pods on the old PVCs
   resources: ["statefulsets/status"]
   verbs: ["patch"]
 ---

@@ -2,7 +2,7 @@
 # Successor: the chart with namespaces={...}.
 ---
 # Source: cinderbank/templates/rights.yaml
-# What the operator may do in the namespaces that it serves, and why.
+# The RBAC permissions of the operator in the namespaces that it serves.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -11,34 +11,34 @@ metadata:
     app.kubernetes.io/name: cinderbank
     app.kubernetes.io/part-of: cinderbank
 rules:
-- apiGroups: ["cinderbank.io"]  # read what is asked
+- apiGroups: ["cinderbank.io"]  # watch the custom resources
   resources: ["volumebackups", "volumerestores", "backupbanks", "bankchecks", "volumebackuppolicies"]
   verbs: ["get", "list", "watch"]
 - apiGroups: ["cinderbank.io"]  # our finalizer; cancel and deletionPolicy of the backups that a policy has made
   resources: ["volumebackups", "volumerestores", "volumebackuppolicies"]
   verbs: ["patch"]
-- apiGroups: ["cinderbank.io"]  # what policies and banks make (backups, drills, checks) and delete again
+- apiGroups: ["cinderbank.io"]  # create and delete the backups, drills and checks of policies and banks
   resources: ["volumebackups", "volumerestores", "bankchecks"]
   verbs: ["create", "delete"]
-- apiGroups: ["cinderbank.io"]  # tell how it goes
+- apiGroups: ["cinderbank.io"]  # report the status
   resources: ["volumebackups/status", "volumerestores/status", "backupbanks/status", "bankchecks/status", "volumebackuppolicies/status"]
   verbs: ["patch"]
-- apiGroups: ["cinderbank.io"]  # mirrors of what a bank holds, made and removed by the operator alone
+- apiGroups: ["cinderbank.io"]  # maintain the catalog of each bank
   resources: ["recoverypoints"]
   verbs: ["get", "list", "create", "delete"]
 - apiGroups: ["cinderbank.io"]
   resources: ["recoverypoints/status"]
   verbs: ["patch"]
-- apiGroups: [""]  # by the name that an object of the same namespace says; never list, never watch
+- apiGroups: [""]  # read Secrets that an object in the same namespace refers to; no list or watch
   resources: ["secrets"]
   verbs: ["get"]
-- apiGroups: [""]  # claims that a spec names or a policy selects; PersistentVolumes: persistent-volumes.yaml
+- apiGroups: [""]  # PVCs that a spec names or a policy selects; PersistentVolumes: persistent-volumes.yaml
   resources: ["persistentvolumeclaims"]
   verbs: ["get", "list", "create", "delete"]
-- apiGroups: [""]  # a namespace that is being torn down never takes bank data along
+- apiGroups: [""]  # detect the deletion of a namespace, which must not delete backups
   resources: ["namespaces"]
   verbs: ["get"]
-- apiGroups: ["apiextensions.k8s.io"]  # nor does a CRD (a RoleBinding cannot grant this: discovery tells)
+- apiGroups: ["apiextensions.k8s.io"]  # the same for a CRD (with only a RoleBinding, API discovery is used instead)
   resources: ["customresourcedefinitions"]
   resourceNames: ["volumebackups.cinderbank.io", "volumerestores.cinderbank.io"]
   verbs: ["get"]

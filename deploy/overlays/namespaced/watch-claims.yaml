@@ -10,7 +10,7 @@ metadata:
     app.kubernetes.io/name: cinderbank
     app.kubernetes.io/part-of: cinderbank
 rules:
-- apiGroups: [""]  # new claims that name a policy; without this right it lists them every two minutes
+- apiGroups: [""]  # new PVCs that name a policy; without this permission, the operator lists them every two minutes
   resources: ["persistentvolumeclaims"]
   verbs: ["watch"]
 ---

@@ -43,7 +43,7 @@ class Port(ApiModel):
     """A network interface of a server."""
 
     id: CloudID | None = None
-    """Id of the port in Neutron."""
+    """ID of the port in Neutron."""
     network: Name
     """Name of the network."""
     mac_address: Address = ""
@@ -56,7 +56,7 @@ class AttachedVolume(ApiModel):
     """A volume of a server."""
 
     volume_id: CloudID
-    """Id of the volume in Cinder."""
+    """ID of the volume in Cinder."""
     device: Address = ""
     """Device name according to Nova, for example /dev/vdb."""
     boot: bool = False
@@ -69,7 +69,7 @@ class Server(ApiModel):
     """A Nova server as it was when its volumes were backed up."""
 
     id: CloudID
-    """Id of the server in Nova."""
+    """ID of the server in Nova."""
     name: Name
     """Name of the server."""
     set_id: CloudID

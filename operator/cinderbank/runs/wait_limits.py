@@ -9,7 +9,7 @@ Every tick ends here, so no rule has to limit its own waits and retries. Pure fu
 | waits for WORK, or for its turn | pauses |
 | repeats a step, or waits before it does | stays as it is, and so does the cause |
 
-An attempt that fails no further than an earlier one counts in full. docs/transport.md lists the limits.
+An attempt that fails no further than an earlier one counts in full. docs/reference/timeouts.md lists the limits.
 """
 
 from __future__ import annotations

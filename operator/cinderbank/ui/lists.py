@@ -63,7 +63,7 @@ STATES = {
     "Protected": "good",
     "Other site": "neutral",
 }
-"""The states of a volume with their severity, in the order of the list. docs/ui.md explains them."""
+"""The states of a volume with their severity, in the order of the list. See docs/reference/web-ui.md."""
 
 
 @dataclass(frozen=True, slots=True)

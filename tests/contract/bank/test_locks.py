@@ -184,7 +184,10 @@ def test_whether_keys_can_destroy_a_backup(server):
         return " ".join(f"{each.level}: {each.text}" for each in found)
 
     least, governance = bucket.keys(), Lock(LockMode.GOVERNANCE, 30)
-    assert said(least, LOCK) == "ok: The keys of it cannot destroy a backup while it is locked, for 30 days or more."
+    assert (
+        said(least, LOCK)
+        == "ok: The S3 credentials of it cannot destroy a backup while it is locked, for 30 days or more."
+    )
     assert said(least, governance).startswith("note:")
     assert "can destroy all others" in said(None, LOCK)
     assert said(None, governance).startswith("warning:")
@@ -198,7 +201,7 @@ def test_whether_keys_can_end_a_lock_in_governance_mode(server):
     for keys, can in ((None, True), (bucket.keys(), server.server == rig_s3.MINIO)):
         bank = bank_on(store := bucket.store(keys), lock=Lock(LockMode.GOVERNANCE, 30), now=now)
         [found] = findings(exposure_of(bank, store, writes=True), "it")
-        assert (found.level, "can end the lock" in found.text) == ("warning" if can else "ok", can)
+        assert (found.level, "can remove the lock" in found.text) == ("warning" if can else "ok", can)
         store.put_locked(key := layout.probe(SITE, str(uuid.uuid4())), b"x", lock := LOCK.least(now()))
         for mode in LockMode:
             assert not store.retain(next(store.list_versions(key)), Retention(mode, now() + HOUR), bypasses=True)
@@ -235,13 +238,13 @@ def test_a_bucket_has_a_past_only_once_it_keeps_versions(server, monkeypatch, ca
     run = commands_on(bucket, keys, monkeypatch, capsys)
     at = datetime.now(UTC).isoformat()
     assert "BankHasNoVersions" in run(65, "history") and "BankHasNoVersions" in run(65, "ls", "--at", at)
-    assert "object lock is not enabled" in run(65, "lock", "--run")
+    assert "S3 Object Lock is not enabled" in run(65, "lock", "--run")
     bucket.owner.set_bucket_versioning(bucket.name, VersioningConfig("Enabled"))
     for prefix in (layout.folder(SITE, "chunks"), ""):
         store.delete_many([row.key for row in store.list_keys(prefix)])
     at = json.loads(run(1, "history", "-o", "json"))["at"]
     assert made in run(0, "ls", "--at", at)
-    assert "created later" in run(66, "ls", "--at", "2020-01-01")
+    assert "created after that time" in run(66, "ls", "--at", "2020-01-01")
     assert f"give one of {SITE}" in run(64, "history", "--site", "typo")
 
 
@@ -257,12 +260,12 @@ def test_history_and_check_say_what_their_time_misses(server, monkeypatch, capsy
     store.put(layout.chunk(SITE, damaged, 1, 0), b"?")
     encrypted.back_up()
     run = commands_on(bucket, keys, monkeypatch, capsys)
-    summary, second_table = run(1, "history").split("`restore --all` misses it")
+    summary, second_table = run(1, "history").split("`restore --all-volumes` misses it")
     assert deleted in second_table and damaged not in second_table
     assert "but NOT the 1 newer ones that are Unreadable" in summary
     for each in redundancy.both(layout.manifest(SITE, damaged, hit.volume_id)):
         store.put(each, b"?")
-    assert "repair nothing" in run(1, "check", "--at", datetime.now(UTC).isoformat())
+    assert "do not repair anything" in run(1, "check", "--at", datetime.now(UTC).isoformat())
 
 
 def test_no_lock_is_claimed_for_a_key_that_was_overwritten_before_it_got_the_new_mode(server):
@@ -281,10 +284,10 @@ def test_no_lock_is_claimed_for_a_key_that_was_overwritten_before_it_got_the_new
 
 
 def test_a_bucket_without_object_lock_is_refused(s3_store):
-    with pytest.raises(CinderbankError, match="object lock is not enabled") as refused:
+    with pytest.raises(CinderbankError, match="S3 Object Lock is not enabled") as refused:
         validate(bank_on(s3_store, lock=LOCK, now=now), 4096)
     assert refused.value.reason == "BankCannotLock"
-    assert "keeps no versions" in next(findings(exposure_of(bank_on(s3_store), s3_store), "it")).text
+    assert "is not versioned" in next(findings(exposure_of(bank_on(s3_store), s3_store), "it")).text
 
 
 def test_rights_without_locks_are_refused_for_a_bank_with_lock(server):

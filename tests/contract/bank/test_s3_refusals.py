@@ -60,7 +60,7 @@ def test_an_unknown_user(s3_location: S3Location) -> None:
 
 
 def test_no_such_bucket(s3_location: S3Location, s3_credentials: S3Credentials) -> None:
-    """Nothing of ours PUTs before it has read: SeaweedFS would make the bucket (docs/stores.md)."""
+    """Nothing of ours PUTs before it has read: SeaweedFS would make the bucket (docs/reference/s3-stores.md)."""
     nowhere = replace(s3_location, bucket=f"not-there-{uuid.uuid4().hex[:12]}")
     for error in refused(nowhere, s3_credentials, [act for act in ACTS if act is not put]):
         assert isinstance(error, Unavailable)

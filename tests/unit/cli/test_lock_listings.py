@@ -97,8 +97,8 @@ def test_banks_show_their_lock_and_their_time(shop):
 def test_a_deletion_says_what_a_lock_keeps(shop, kind, until):
     getattr(shop, kind)(until)
     said = shop.run(f"delete {ID} --dry-run")
-    assert (f"stays in the bucket, and is paid for, until {shown(LATER)}" in said) == (until == LATER)
-    assert ("`--at`" in said) == ("for ever" not in said) == (until == LATER)
+    assert (f"stays in the bucket, and is billed, until {shown(LATER)}" in said) == (until == LATER)
+    assert ("`--bucket-time`" in said) == ("permanently" not in said) == (until == LATER)
 
 
 def test_a_deletion_names_the_locks_of_copies(shop):
@@ -108,9 +108,9 @@ def test_a_deletion_names_the_locks_of_copies(shop):
     copy = {"bank": "near", "phase": "Completed", "lockedUntil": LATER}
     shop.backup(spec={"copies": [{"bankRef": {"name": "near"}}]}, status={"copies": [copy]})
     said = shop.run("delete backup/db --dry-run")
-    stays = "is locked: its data stays in the bucket, and is paid for, until"
+    stays = "is locked: its data stays in the bucket, and is billed, until"
     assert f"The copy in bank/near {stays} {shown(LATER)}" in said
-    assert f"follows after 7 days. That copy {stays} {shown(MUCH_LATER)}" in said
+    assert f"is deleted after 7 days. That copy {stays} {shown(MUCH_LATER)}" in said
     assert f"{shown(LATER)} in bank/near" in shop.run("describe backup/db")
     shop.bank("far", at=EARLIER)
     assert "A copy in bank/far stays" in shop.run("delete backup/db --dry-run")

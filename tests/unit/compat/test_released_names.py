@@ -15,7 +15,7 @@ from pkgutil import resolve_name
 import pytest
 
 from cinderbank.cli import registry
-from cinderbank.cli.command import flattened
+from cinderbank.cli.command import expand_abbreviations, flattened
 from cinderbank.cli.help_cache import cached_help
 from tests.stage.releases import RELEASES
 
@@ -56,12 +56,14 @@ def abbreviations(meanings):
 
 
 def test_every_abbreviation_of_the_last_release_means_the_same_option():
-    """If a new option takes one away, add the abbreviation as a hidden option."""
+    """If a new option takes one away, add the abbreviation to cli/abbreviations.py."""
     released = re.findall(r"^option cinderbank (.+) (--[\w-]+)$", (FOLDER / f"{RELEASES[-1]}.txt").read_text(), re.M)
     for command in {command for command, _ in released} - set(registry.GROUPS):
         meanings = {flag: each.attribute for each in flattened(cached_help(command).options) for flag in each.names}
         was = abbreviations({flag: meanings[flag] for of, flag in released if of == command} | {"--help": "help"})
-        assert was.items() - abbreviations(meanings | {"--help": "help"}).items() == set(), command
+        accepted = abbreviations(meanings | {"--help": "help"})
+        expanded = expand_abbreviations(command, cached_help(command).options, list(was))
+        assert dict(zip(was, map(accepted.get, expanded), strict=True)) == was, command
 
 
 def by_place(signature):

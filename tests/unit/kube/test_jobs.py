@@ -245,7 +245,7 @@ def test_a_free_slot_is_kept_for_the_object_that_was_notified(
     jobs.forget(KEY)
     while woken.get(timeout=120) != second:
         pass
-    with pytest.raises(Unavailable, match="has its turn"):
+    with pytest.raises(Unavailable, match="is ahead in the queue"):
         jobs.start(KEY, ACCESS, REQUEST)
     jobs.start(second, ACCESS, REQUEST)
     jobs.close()

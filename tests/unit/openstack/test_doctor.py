@@ -64,7 +64,7 @@ def examined(cloud, connect_to):
         ({"roles": ["reader"]}, "rights", "problem", "the role member"),
         ({"roles": ["volume_operator"]}, "rights", "note", "docs/clouds.md"),
         ({"snapshots": Answer(403, {"forbidden": {"message": "get_all_snapshots"}})}, "rights", "problem", "get_all"),
-        ({"glance_answer": Answer(403, {})}, "rights", "warning", "Only devices"),
+        ({"glance_answer": Answer(403, {})}, "rights", "warning", "Only the Device transport"),
         ({}, "tokens", "ok", "60 minutes"),
         ({"volumes": [BIG]}, "tokens", "note", "big (500 GiB)"),
     ],

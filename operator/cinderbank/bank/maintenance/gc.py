@@ -8,7 +8,7 @@
     delete manifests and index parts without chunks    bank.maintenance.deletion; the tombstones are kept for a while
 
 No object is deleted because another one is missing, so collections need no lock and no order between them:
-docs/adr/0015, docs/how-it-works.md, tests/model. A collection may be killed or suspended between any two requests.
+docs/adr/0015, docs/concurrency.md, tests/model. A collection may be killed or suspended between any two requests.
 Each step ends before the next one begins; within a step, different volumes and sessions are worked on side by side.
 
 To end a dead session, a VOID seal is written first, create-only: either the writer or the collection gets the seal, so

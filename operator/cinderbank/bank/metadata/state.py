@@ -277,7 +277,8 @@ def refuse_plain(manifest: Manifest, keys: Keyring | None) -> None:
     raise InvalidSpec(
         f"backup {about.backup_id} of site {about.site} is not encrypted, but this bank has an encryption key. If it"
         " was made before the bank got its key, set spec.encryption.plainBackups: Readable of the BackupBank"
-        " (plainBackups: true in a bank file); otherwise somebody with write access to the bucket has put it there",
+        " (plainBackups: true in a bank configuration file); otherwise somebody with write access to the bucket has"
+        " put it there",
         reason="BankPlainBackup",
     )
 

@@ -1,6 +1,6 @@
 """Tests whether an object store can hold a bank, and detects another operator that writes as the same site.
 
-Two operators with the same site name, by mistake, lose no data (docs/how-it-works.md, "Two sites of one name"). But
+Two operators with the same site name, by mistake, lose no data (docs/concurrency.md). But
 numbers and selectors of the site cover both, and each may delete only what it can prove to be its own. So it is reported,
 and backups continue.
 

@@ -1,4 +1,4 @@
-"""A transfer that was replaced by a newer attempt writes its manifest late (see docs/how-it-works.md)."""
+"""A transfer that was replaced by a newer attempt writes its manifest late (see docs/concurrency.md)."""
 
 from __future__ import annotations
 

@@ -96,7 +96,7 @@ def test_nothing_goes_that_cannot_be_read(nights, prune, tmp_path):
 def test_backups_of_an_operator_and_of_other_sites_are_left_alone(nights, prune, s3, bank_file):
     ids = nights(range(2), tags={OBJECT_TAG: "team/db"})
     left, said = prune("--keep-last 1 --yes")
-    assert left == ids and "2 backups of an operator" in said.err
+    assert left == ids and "2 backups belong to an operator" in said.err
     own = bank_file.read_text()
     bank_file.write_text(s3.bank_file)
     left, said = prune("--keep-last 1 --adopt --yes")

@@ -98,7 +98,7 @@ def test_a_url_names_a_bank(ls, s3, monkeypatch):
     monkeypatch.setenv("CINDERBANK_BANK_FILE", f"s3://{BUCKET}/{prefix}/")
     ls()
     assert "holds no bank" in ls("--bank", f"s3://{BUCKET}/typo", code=66)
-    assert "no keys in it" in ls("--bank", f"s3://user:hunter2@{BUCKET}", code=64)
+    assert "must not contain credentials" in ls("--bank", f"s3://user:hunter2@{BUCKET}", code=64)
     assert "secretKey: unknown" in ls("--bank", f"s3://{BUCKET}?secretKey=hunter2", code=64)
 
 

@@ -124,7 +124,7 @@ def test_an_earlier_reservation_does_not_pass_for_an_earlier_time_or_another_sit
         assert "`cinderbank cancel restore/data --namespace=team`" in found["problems"][0]["action"]
     site.kube.put(claim_path("team", "data"), {"metadata": {"name": "data"}, "spec": {"volumeName": "volume-of-data"}})
     [problem] = plan(site, capsys, "--site", "lyon", "--tag", "why=a b")["problems"]
-    assert "--claim data --replace --site=lyon '--tag=why=a b'" in problem["action"]
+    assert "rollback --pvc data --site=lyon '--tag=why=a b'" in problem["action"]
 
 
 def test_a_claim_that_only_a_bank_of_the_past_has_is_not_missed_by_the_present(site, capsys):

@@ -38,7 +38,7 @@ def test_older_backups_may_be_left_out_of_the_catalogue():
     whole = bank(volumesLeftOut=0)
     assert len(volumes_in(cluster_with(1), whole, None)) == 1
     assert catalogue_gaps(whole, newest_only=True) == []
-    assert "it leaves out backups" in catalogue_gaps(whole)[0].message
+    assert "it omits backups" in catalogue_gaps(whole)[0].message
 
 
 @pytest.mark.parametrize("catalog", [{}, {"volumesLeftOut": 1}], ids=["an earlier operator", "one volume"])

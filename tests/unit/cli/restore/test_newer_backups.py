@@ -129,5 +129,5 @@ def test_the_newest_backup_in_another_bank_of_the_namespace_is_named(hours, name
 def test_claims_of_two_namespaces_do_not_race_for_one_name(claims):
     unset = dict.fromkeys(("site", "as_of", "name", "type", "zone", "size_gib", "to_claim"))
     arguments = Namespace(volumes=[], claim=claims, tag=[], set=[], **unset)
-    with pytest.raises(InvalidSpec, match=f"{claims[0]} and blog/data.*--to-claim"):
+    with pytest.raises(InvalidSpec, match=f"{claims[0]} and blog/data.*--to-pvc"):
         restore_specs(arguments, "main", {}, "team")

@@ -71,7 +71,7 @@ def test_a_name_must_mean_one_server() -> None:
     members = run(1) + run(2, id="s2")
     with pytest.raises(InvalidSpec, match="s1 at a, s2 at a"):
         chosen(members)
-    with pytest.raises(SourceGone, match="that does: db"):
+    with pytest.raises(SourceGone, match="a matching backup: db"):
         chosen(members, "web")
     assert chosen(members, "s1")[0] == "root-1 data-1"
 
@@ -152,7 +152,7 @@ def test_a_backup_that_the_catalogue_lacks_is_named_in_the_plan():
     status = {"resolved": resolved, "conditions": [{"type": "Ready", "status": "True"}]}
     servers.compare_with_bank(lambda _: Planned("", {"kind": "VolumeRestore", "metadata": {}, "status": status}))
     [warning] = servers.noted(Planned("data-1", {})).warnings
-    assert "backup root-2" in warning and "the catalogue does not have it" in warning
+    assert "backup root-2" in warning and "the catalog does not have it" in warning
 
 
 @pytest.mark.parametrize("bootable", [True, False])

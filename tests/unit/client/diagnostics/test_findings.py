@@ -98,5 +98,5 @@ def test_only_the_chosen_cloud_is_read_with_its_password_and_ca(
     found = read_cloud(tmp_path / "clouds.yaml", "mine")
     auth = {"auth_url": "https://k", "username": "me", "project_id": "0123", "password": "no"}
     assert (yaml.safe_load(found.clouds_yaml), found.authorities) == ({"clouds": {"mine": {"auth": auth}}}, b"PEM")
-    with pytest.raises(InvalidSpec, match="--cloud: mine, admin"):
+    with pytest.raises(InvalidSpec, match="--os-cloud: mine, admin"):
         read_cloud(tmp_path / "clouds.yaml", None)

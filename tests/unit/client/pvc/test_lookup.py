@@ -182,8 +182,8 @@ def test_old_claims_and_different_runs_of_one_policy_are_pointed_out():
 @pytest.mark.parametrize(
     ("words", "message"),
     [
-        ("--replace", "--replace needs --claim NAME"),
-        ("db --replace", "--replace is for claims, not for 'db'"),
+        ("--replace", "a rollback needs --pvc NAME"),
+        ("db --replace", "a rollback is for PVCs, not for 'db'"),
         ("--statefulset db", "--statefulset needs --replace or --undo"),
         ("--statefulset db -l a=b --replace", "cannot be combined with --selector"),
         ("--all --claim a --replace", "cannot be combined with --all"),
@@ -192,14 +192,14 @@ def test_old_claims_and_different_runs_of_one_policy_are_pointed_out():
         ("--undo backup/a", "either one restore/NAME"),
         ("--undo restore/a --claim b", "either one restore/NAME"),
         ("--claims", "--claims needs --all"),
-        ("--all -A", "--all-namespaces needs --claims"),
+        ("--all -A", "--all-namespaces needs --all-pvcs"),
         ("--all --claims -A -n shop", "cannot be combined with --namespace"),
-        ("db --map-namespace a=b", "--map-namespace needs --claim"),
+        ("db --map-namespace a=b", "--map-namespace needs --pvc"),
         ("db --map-type a=b --map-type a=c", "gives 'a' two new names"),
         ("--claim a --replace --set source.bank.backupID=x", "--set source.bank.backupID cannot"),
-        ("--claim a --replace --bank bank.yaml", "--replace needs a cluster"),
+        ("--claim a --replace --bank bank.yaml", "a rollback needs a cluster"),
         ("--undo restore/a --bank bank.yaml", "--undo needs a cluster"),
-        ("--all --claims --cloud paris", "--claims needs a cluster"),
+        ("--all --claims --cloud paris", "--all-pvcs needs a cluster"),
     ],
 )
 def test_options_that_do_not_go_together_are_refused_before_any_request(words, message, capsys, tmp_path):

@@ -17,7 +17,7 @@ from cinderbank.stores.s3.store import S3Store
 from tests.fakes.s3_server import Answer, S3Server, error, on, page, serving
 
 PAGE = Path(__file__).parents[4] / "docs/reference/s3-stores.md"
-HEAD = "| refusal | codes and statuses | reason | way out |\n|---|---|---|---|\n"
+HEAD = "| Error | Codes and statuses | Reason | Solution |\n|---|---|---|---|\n"
 
 
 @pytest.fixture(scope="module")
