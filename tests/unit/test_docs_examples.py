@@ -29,7 +29,7 @@ PAGES = sorted(
 BLOCK = re.compile(r"^ *```(\w*)\n(.*?)^ *```$", re.MULTILINE | re.DOTALL)
 COMMAND = re.compile(r"(?:^ *|^\$ |[|;&] +|\$\(|/bin/|\* +|\b[A-Z_]+=\S+ +)(?=cinderbank +(.*))", re.MULTILINE)
 BACKUP_ID = "01JGZ0000000000000000000AB"
-VARIABLES = {"AT": "2026-03-01T12:00:00Z", "TIME": "today 09:00", "LABELS": "app=db"}
+VARIABLES = {"AT": "2026-03-01T12:00:00Z", "TIME": "yesterday 09:00", "LABELS": "app=db"}
 VARIABLES |= {"S3_ENDPOINT": "https://s3.example.org"} | dict.fromkeys(("BACKUP", "BACKUP_ID", "BACKUP_IDS"), BACKUP_ID)
 SPECS = {each.kind: each.spec for each in RESOURCES}
 
@@ -38,13 +38,17 @@ def blocks_in(page):
     return [(language, dedent(text)) for language, text in BLOCK.findall((ROOT / page).read_text())]
 
 
+def expanded(text):
+    text = re.sub(r"\$\{\w+:\+(.*?)\}", r"\1", text)
+    return re.sub(r"\$(\w+)", lambda name: VARIABLES.get(name[1], "sample"), text)
+
+
 def command_lines(script):
     """Yields the arguments of each call of the CLI, with sample values for the variables."""
     for line in COMMAND.findall(script.replace("\\\n", " ")):
-        words = shlex.shlex(re.sub(r" \d>", " >", line), posix=True, punctuation_chars=True)
+        words = shlex.shlex(re.sub(r" \d>", " >", expanded(line)), posix=True, punctuation_chars=True)
         words.whitespace_split = True
-        own = takewhile(lambda word: not re.fullmatch(r"[|&;<>()]+", word), words)
-        yield [re.sub(r"\$(\w+)", lambda name: VARIABLES.get(name[1], "sample"), word) for word in own]
+        yield list(takewhile(lambda word: not re.fullmatch(r"[|&;<>()]+", word), words))
 
 
 def parse_command(words):
@@ -119,7 +123,7 @@ def is_valid_excerpt(fields):
 def test_the_manifests_parse(page):
     for language, block in blocks_in(page):
         texts = [block] if language == "yaml" else re.findall(r"-f - <<END\n(.*?)^END", block, re.MULTILINE | re.DOTALL)
-        for document in (each for text in texts for each in yaml.safe_load_all(text)):
+        for document in (each for text in texts for each in yaml.safe_load_all(expanded(text))):
             if document.get("kind") in SPECS or document.get("apiVersion") == API_VERSION:
                 parse_manifest(document)
             elif not document.keys() & {"kind", "metadata", "scrape_configs"}:  # those are for other programs
