@@ -161,7 +161,9 @@ def _of_restore(restore: VolumeRestore, *, keeps_data: bool) -> Deletion:
     raw, status = dict(restore.raw), restore.status
     swap = ClaimRestore(raw)
     if not status.outcome:
-        return Deletion(raw, "It is completed first." if swap.is_committed else "It is canceled and cleaned up.")
+        return Deletion(
+            raw, "Its rollback is completed first." if swap.is_committed else "It is canceled and cleaned up."
+        )
     if has_failed(raw) or restore.spec.drill or restore.spec.dry_run:
         return Deletion(raw, "No volume changes.")
     if restore.spec.on_delete is OnDelete.DELETE and not keeps_data and not restore.spec.source.undo_ref:

@@ -253,7 +253,7 @@ class Volume:
     def _not_found(self, path: bytes) -> SourceGone:
         return SourceGone(
             f"{self.mounted} has no {shown(path)}. Paths begin at the root of the file system, not where it was"
-            " mounted; `cinderbank configuration files list` lists a directory",
+            " mounted; `cinderbank files list` lists a directory",
             reason="FileNotFound",
         )
 

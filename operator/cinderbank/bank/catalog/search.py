@@ -453,7 +453,7 @@ class Search:
     def _looked(self) -> str:
         said = f"{len(self._read)} of {self._count()} backups were read"
         if self._steady:
-            said += ", of volumes of one other PVC or of no PVC only the oldest and the newest"
+            said += ", for volumes with one other PVC or none, only the oldest and the newest"
         if self._kept and self.selector.volume_id is None:
             said += f", other volumes as listed at {min(at for _, at in self._kept.values()):%H:%M:%SZ}"
         if skipped := [each.unreadable for each in self._points() if each.unreadable]:

@@ -351,7 +351,7 @@ def _of_another_bank(key: str, its_id: str, our_id: str) -> InvalidSpec:
     return InvalidSpec(
         f"{key} belongs to bank {its_id}, but bank.json here to bank {our_id}: encrypted backups can be read in their"
         f" own bank only. They are not lost, so delete none of them: copy bank {its_id} to an empty location,"
-        " including its bank.json, before anything opens a bank there (docs/banks.md)",
+        " including its bank.json, before anything opens a bank there (docs/copies.md)",
         reason=OTHER_BANK,
     )
 

@@ -33,7 +33,7 @@ REFUSED_DELETES = (
 
 _DEFAULTS = CollectRules()
 _ALSO_TOLD = {
-    "mended_copies": "lost copies of small objects restored",
+    "mended_copies": "lost copies of metadata objects restored",
     "broken_sessions": "dead sessions ended",
     "broken_readers": "dead readers ended",
     "kept_dead_sessions": "dead sessions kept, as the store ignores If-None-Match or denies access",

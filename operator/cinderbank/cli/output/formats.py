@@ -24,7 +24,7 @@ ROWS_AT_ONCE = 1000
 _SUFFIX = re.compile("(ID|At|Bytes)$")
 BAR_CHARACTERS = 30
 BAR_SECONDS = 0.2
-_HEADINGS = {"claim": "PVC", "sealed": "COMMITTED", "begun": "STARTED"}
+_HEADINGS = {"claim": "PVC", "sealed": "COMMITTED", "begun": "STARTED", "keptAt": "RETAINED"}
 """The table headings that differ from their JSON keys."""
 
 Row = Mapping[str, Any]

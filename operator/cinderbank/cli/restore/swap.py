@@ -96,7 +96,7 @@ def _follow(cluster: Cluster, arguments: argparse.Namespace, restores: list[Raw]
             cancel = command(arguments, "cancel", ClaimRestore(found[0]).title)
             say("The operator replaces the volumes and restarts the Pods as soon as it can, even without this command.")
             say(
-                f"Run it again to see the progress. Until a Pod starts on a new volume, {cancel} reverts the whole set."
+                f"Run the same command to see the progress. Until a Pod starts on a new volume, {cancel} reverts the whole set."
             )
         return OK
 
@@ -113,8 +113,8 @@ def _say_what_is_kept(arguments: argparse.Namespace, completed: Sequence[ClaimRe
         return
     with redirect_stdout(sys.stderr if arguments.output == "json" else sys.stdout):
         print("\nThe previous volumes of the PVCs are retained until you delete them (docs/rollback.md):")
-        rows = ({"claim": it.claim, "kept": it.swap.old_volume, "volumeID": it.swap.old_volume_id} for it in kept)
-        print_table("claim kept volumeID", rows)
+        rows = ({"claim": it.claim, "retained": it.swap.old_volume, "volumeID": it.swap.old_volume_id} for it in kept)
+        print_table("claim retained volumeID", rows)
         print_labeled([("To undo:", command(arguments, "rollback", "--undo", kept[0].title))], width=9)
 
 

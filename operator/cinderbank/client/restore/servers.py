@@ -191,7 +191,7 @@ def _successors(holder: name_resolution.Holder, others: Iterable[Sequence[Server
         other = _holder(own)
         if name_resolution.have_diverged(other, holder):
             text = divergence.described(name_resolution.joined((holder, other)), "server")
-            yield Warned(selector.DIVERGED, f"server {own[0].server.name!r} has diverged from the same data. {text}")
+            yield Warned(selector.DIVERGED, f"server {own[0].server.name!r} descends from the same data. {text}")
         elif name_resolution.succeeds(other, holder):
             yield Warned(
                 selector.VOLUME_SUPERSEDED,

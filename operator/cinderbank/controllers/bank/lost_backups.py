@@ -188,7 +188,7 @@ def _ask(bank: StoredBank, backup: _Backup, damaged: Set[SessionRef]) -> Loss | 
         return Loss(
             GONE,
             f"backup {backup_id} of site {site} {how} the bank. Make a new backup and delete this VolumeBackup, or"
-            " recover the backup from a copy or from old object versions in the bucket (docs/bank-cli.md)",
+            " recover the backup from a copy or from old object versions in the bucket (docs/stolen-keys.md)",
         )
     if backup.session in damaged:
         return Loss.of_damage(backup_id)

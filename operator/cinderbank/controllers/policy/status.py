@@ -58,7 +58,7 @@ NOTHING_SELECTED = (
 )
 NOT_ONE_MOMENT = (
     "the volumes of the group are backed up from snapshots that are taken close together, not at one moment; add"
-    " spec.template.spec.hooks that freeze the application (docs/servers.md)"
+    " spec.template.spec.hooks that freeze the application (docs/hooks.md)"
 )
 TOO_MANY_CLAIMS = (
     f"more than {MOST_CLAIMS} PersistentVolumeClaims have the labels of spec.selector: only the"
