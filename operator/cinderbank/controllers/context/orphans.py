@@ -132,6 +132,8 @@ class OrphanCleaner:
             f" {tag or '(none)'}; images named {images}. They are deleted when an object of any namespace uses this"
             " project"
         )
+        if not tag:
+            message += ", except for the restored volume and its PersistentVolume, which a workload may need"
         try:
             made = self._api.create(
                 self._path, {"apiVersion": "v1", "kind": "ConfigMap", "metadata": about, "data": data}

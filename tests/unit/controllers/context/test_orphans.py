@@ -183,6 +183,7 @@ def test_a_restored_volume_is_the_user_s(phase: str, drill: bool, is_kept: bool)
     house.left.clean()
     house.clock.advance(60)
     assert ("restored" in house.temporaries()) is is_kept
+    assert ("except for the restored volume" in house.said[0]["message"]) is is_kept
 
 
 @pytest.mark.parametrize(
