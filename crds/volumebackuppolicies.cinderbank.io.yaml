@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: ea9b09dae7e8a131
+    cinderbank.io/schema-hash: ad7dffa326bc540b
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -537,15 +537,17 @@ spec:
                         - Auto
                         - Full
                       transport:
-                        description: How the volume is read. Device attaches a copy of the volume to a
-                          Job. Raw and Vdi copy it into a Glance image of that format, and a Vdi image
-                          contains only used data. Glance chooses between Raw and Vdi. Auto uses Device
-                          if possible and otherwise Glance, with the reason in status.noDevice. Qcow2
-                          is deprecated and means Glance.
+                        description: How the volume is read. Ceph reads only the changed data of the snapshot,
+                          with a key that the administrator has configured. Device attaches a copy of
+                          the volume to a Job. Raw and Vdi copy it into a Glance image of that format,
+                          and a Vdi image contains only used data. Glance chooses between Raw and Vdi.
+                          Auto uses the first of Ceph, Device and Glance that is possible, with the reasons
+                          in status.noCeph and status.noDevice. Qcow2 is deprecated and means Glance.
                         type: string
                         default: Auto
                         enum:
                         - Auto
+                        - Ceph
                         - Device
                         - Glance
                         - Raw

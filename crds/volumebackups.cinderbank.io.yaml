@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 269b5c8d777c756e
+    cinderbank.io/schema-hash: fd93f2a283f1666a
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -455,14 +455,17 @@ spec:
                 - Auto
                 - Full
               transport:
-                description: How the volume is read. Device attaches a copy of the volume to a Job. Raw
-                  and Vdi copy it into a Glance image of that format, and a Vdi image contains only used
-                  data. Glance chooses between Raw and Vdi. Auto uses Device if possible and otherwise
-                  Glance, with the reason in status.noDevice. Qcow2 is deprecated and means Glance.
+                description: How the volume is read. Ceph reads only the changed data of the snapshot,
+                  with a key that the administrator has configured. Device attaches a copy of the volume
+                  to a Job. Raw and Vdi copy it into a Glance image of that format, and a Vdi image contains
+                  only used data. Glance chooses between Raw and Vdi. Auto uses the first of Ceph, Device
+                  and Glance that is possible, with the reasons in status.noCeph and status.noDevice.
+                  Qcow2 is deprecated and means Glance.
                 type: string
                 default: Auto
                 enum:
                 - Auto
+                - Ceph
                 - Device
                 - Glance
                 - Raw
@@ -847,6 +850,12 @@ spec:
                     type: integer
                     format: int64
                     minimum: 0
+                  bytesRead:
+                    description: Bytes that a backup has read from Ceph, which excludes holes and unchanged
+                      data. Unset with other transports.
+                    type: integer
+                    format: int64
+                    minimum: 0
                   bytesStored:
                     description: Bytes written into the bank, after compression. 0 for a restore.
                     type: integer
@@ -1132,14 +1141,31 @@ spec:
                 type: string
                 maxLength: 64
               transport:
-                description: 'The transport in use: Device, or the image format in which the data passes
-                  through Glance.'
+                description: 'The transport in use: Ceph, Device, or the image format in which the data
+                  passes through Glance.'
                 type: string
                 enum:
+                - Ceph
                 - Device
                 - Raw
                 - Qcow2
                 - Vdi
+              noCeph:
+                description: Why the Ceph transport is not used, although it is configured and spec.transport
+                  allows it.
+                type: object
+                required:
+                - reason
+                - message
+                properties:
+                  reason:
+                    description: Stable, machine-readable reason, for example CephUnavailable.
+                    type: string
+                    maxLength: 1024
+                  message:
+                    description: What went wrong, and what to do about it.
+                    type: string
+                    maxLength: 32768
               noDevice:
                 description: Why the Device transport is not used, although spec.transport allows it.
                 type: object
@@ -1521,6 +1547,12 @@ spec:
                   if the volume is the only volume of a server.
                 type: string
                 maxLength: 262144
+              missedChange:
+                description: Set if the Ceph transport found changed data that Ceph had reported as unchanged.
+                  This backup then reads the whole volume. The text names the earlier backups that may
+                  contain outdated data.
+                type: string
+                maxLength: 1024
               adopted:
                 description: True if this object adopted an existing backup in the bank instead of taking
                   a snapshot.
@@ -1641,6 +1673,12 @@ spec:
                           minimum: 0
                         bytesProcessed:
                           description: Bytes of the volume that have been processed.
+                          type: integer
+                          format: int64
+                          minimum: 0
+                        bytesRead:
+                          description: Bytes that a backup has read from Ceph, which excludes holes and
+                            unchanged data. Unset with other transports.
                           type: integer
                           format: int64
                           minimum: 0

@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 338b462963257cf1
+    cinderbank.io/schema-hash: 2d71065aafd621c4
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -561,15 +561,18 @@ spec:
                 - Detach
                 - Delete
               transport:
-                description: How the volume is written. Device attaches it to a Job. Raw and Qcow2 create
-                  it from a Glance image of that format, and a Qcow2 image contains only used data. Glance
-                  chooses between Raw and Qcow2. Auto uses Device if possible and otherwise Glance, with
-                  the reason in status.noDevice. A backup whose content looks like a disk image (other
-                  than LUKS) requires Device, or Qcow2 with a storage backend such as Ceph. See docs/transport.md.
+                description: How the volume is written. Ceph writes its RBD image, with a key that the
+                  administrator has configured. Device attaches it to a Job. Raw and Qcow2 create it from
+                  a Glance image of that format, and a Qcow2 image contains only used data. Glance chooses
+                  between Raw and Qcow2. Auto uses the first of Ceph, Device and Glance that is possible,
+                  with the reasons in status.noCeph and status.noDevice. A backup whose content looks
+                  like a disk image (other than LUKS) requires Ceph, Device, or Qcow2 with a storage backend
+                  such as Ceph. See docs/transport.md.
                 type: string
                 default: Auto
                 enum:
                 - Auto
+                - Ceph
                 - Device
                 - Glance
                 - Raw
@@ -835,6 +838,12 @@ spec:
                     minimum: 0
                   bytesProcessed:
                     description: Bytes of the volume that have been processed.
+                    type: integer
+                    format: int64
+                    minimum: 0
+                  bytesRead:
+                    description: Bytes that a backup has read from Ceph, which excludes holes and unchanged
+                      data. Unset with other transports.
                     type: integer
                     format: int64
                     minimum: 0
@@ -1123,14 +1132,31 @@ spec:
                 type: string
                 maxLength: 64
               transport:
-                description: 'The transport in use: Device, or the image format in which the data passes
-                  through Glance.'
+                description: 'The transport in use: Ceph, Device, or the image format in which the data
+                  passes through Glance.'
                 type: string
                 enum:
+                - Ceph
                 - Device
                 - Raw
                 - Qcow2
                 - Vdi
+              noCeph:
+                description: Why the Ceph transport is not used, although it is configured and spec.transport
+                  allows it.
+                type: object
+                required:
+                - reason
+                - message
+                properties:
+                  reason:
+                    description: Stable, machine-readable reason, for example CephUnavailable.
+                    type: string
+                    maxLength: 1024
+                  message:
+                    description: What went wrong, and what to do about it.
+                    type: string
+                    maxLength: 32768
               noDevice:
                 description: Why the Device transport is not used, although spec.transport allows it.
                 type: object

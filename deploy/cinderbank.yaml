@@ -2329,7 +2329,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: ea9b09dae7e8a131
+    cinderbank.io/schema-hash: ad7dffa326bc540b
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -2858,15 +2858,17 @@ spec:
                         - Auto
                         - Full
                       transport:
-                        description: How the volume is read. Device attaches a copy of the volume to a
-                          Job. Raw and Vdi copy it into a Glance image of that format, and a Vdi image
-                          contains only used data. Glance chooses between Raw and Vdi. Auto uses Device
-                          if possible and otherwise Glance, with the reason in status.noDevice. Qcow2
-                          is deprecated and means Glance.
+                        description: How the volume is read. Ceph reads only the changed data of the snapshot,
+                          with a key that the administrator has configured. Device attaches a copy of
+                          the volume to a Job. Raw and Vdi copy it into a Glance image of that format,
+                          and a Vdi image contains only used data. Glance chooses between Raw and Vdi.
+                          Auto uses the first of Ceph, Device and Glance that is possible, with the reasons
+                          in status.noCeph and status.noDevice. Qcow2 is deprecated and means Glance.
                         type: string
                         default: Auto
                         enum:
                         - Auto
+                        - Ceph
                         - Device
                         - Glance
                         - Raw
@@ -3876,7 +3878,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 269b5c8d777c756e
+    cinderbank.io/schema-hash: fd93f2a283f1666a
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -4323,14 +4325,17 @@ spec:
                 - Auto
                 - Full
               transport:
-                description: How the volume is read. Device attaches a copy of the volume to a Job. Raw
-                  and Vdi copy it into a Glance image of that format, and a Vdi image contains only used
-                  data. Glance chooses between Raw and Vdi. Auto uses Device if possible and otherwise
-                  Glance, with the reason in status.noDevice. Qcow2 is deprecated and means Glance.
+                description: How the volume is read. Ceph reads only the changed data of the snapshot,
+                  with a key that the administrator has configured. Device attaches a copy of the volume
+                  to a Job. Raw and Vdi copy it into a Glance image of that format, and a Vdi image contains
+                  only used data. Glance chooses between Raw and Vdi. Auto uses the first of Ceph, Device
+                  and Glance that is possible, with the reasons in status.noCeph and status.noDevice.
+                  Qcow2 is deprecated and means Glance.
                 type: string
                 default: Auto
                 enum:
                 - Auto
+                - Ceph
                 - Device
                 - Glance
                 - Raw
@@ -4715,6 +4720,12 @@ spec:
                     type: integer
                     format: int64
                     minimum: 0
+                  bytesRead:
+                    description: Bytes that a backup has read from Ceph, which excludes holes and unchanged
+                      data. Unset with other transports.
+                    type: integer
+                    format: int64
+                    minimum: 0
                   bytesStored:
                     description: Bytes written into the bank, after compression. 0 for a restore.
                     type: integer
@@ -5000,14 +5011,31 @@ spec:
                 type: string
                 maxLength: 64
               transport:
-                description: 'The transport in use: Device, or the image format in which the data passes
-                  through Glance.'
+                description: 'The transport in use: Ceph, Device, or the image format in which the data
+                  passes through Glance.'
                 type: string
                 enum:
+                - Ceph
                 - Device
                 - Raw
                 - Qcow2
                 - Vdi
+              noCeph:
+                description: Why the Ceph transport is not used, although it is configured and spec.transport
+                  allows it.
+                type: object
+                required:
+                - reason
+                - message
+                properties:
+                  reason:
+                    description: Stable, machine-readable reason, for example CephUnavailable.
+                    type: string
+                    maxLength: 1024
+                  message:
+                    description: What went wrong, and what to do about it.
+                    type: string
+                    maxLength: 32768
               noDevice:
                 description: Why the Device transport is not used, although spec.transport allows it.
                 type: object
@@ -5389,6 +5417,12 @@ spec:
                   if the volume is the only volume of a server.
                 type: string
                 maxLength: 262144
+              missedChange:
+                description: Set if the Ceph transport found changed data that Ceph had reported as unchanged.
+                  This backup then reads the whole volume. The text names the earlier backups that may
+                  contain outdated data.
+                type: string
+                maxLength: 1024
               adopted:
                 description: True if this object adopted an existing backup in the bank instead of taking
                   a snapshot.
@@ -5512,6 +5546,12 @@ spec:
                           type: integer
                           format: int64
                           minimum: 0
+                        bytesRead:
+                          description: Bytes that a backup has read from Ceph, which excludes holes and
+                            unchanged data. Unset with other transports.
+                          type: integer
+                          format: int64
+                          minimum: 0
                         bytesStored:
                           description: Bytes written into the bank, after compression. 0 for a restore.
                           type: integer
@@ -5573,7 +5613,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 338b462963257cf1
+    cinderbank.io/schema-hash: 2d71065aafd621c4
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -6126,15 +6166,18 @@ spec:
                 - Detach
                 - Delete
               transport:
-                description: How the volume is written. Device attaches it to a Job. Raw and Qcow2 create
-                  it from a Glance image of that format, and a Qcow2 image contains only used data. Glance
-                  chooses between Raw and Qcow2. Auto uses Device if possible and otherwise Glance, with
-                  the reason in status.noDevice. A backup whose content looks like a disk image (other
-                  than LUKS) requires Device, or Qcow2 with a storage backend such as Ceph. See docs/transport.md.
+                description: How the volume is written. Ceph writes its RBD image, with a key that the
+                  administrator has configured. Device attaches it to a Job. Raw and Qcow2 create it from
+                  a Glance image of that format, and a Qcow2 image contains only used data. Glance chooses
+                  between Raw and Qcow2. Auto uses the first of Ceph, Device and Glance that is possible,
+                  with the reasons in status.noCeph and status.noDevice. A backup whose content looks
+                  like a disk image (other than LUKS) requires Ceph, Device, or Qcow2 with a storage backend
+                  such as Ceph. See docs/transport.md.
                 type: string
                 default: Auto
                 enum:
                 - Auto
+                - Ceph
                 - Device
                 - Glance
                 - Raw
@@ -6400,6 +6443,12 @@ spec:
                     minimum: 0
                   bytesProcessed:
                     description: Bytes of the volume that have been processed.
+                    type: integer
+                    format: int64
+                    minimum: 0
+                  bytesRead:
+                    description: Bytes that a backup has read from Ceph, which excludes holes and unchanged
+                      data. Unset with other transports.
                     type: integer
                     format: int64
                     minimum: 0
@@ -6688,14 +6737,31 @@ spec:
                 type: string
                 maxLength: 64
               transport:
-                description: 'The transport in use: Device, or the image format in which the data passes
-                  through Glance.'
+                description: 'The transport in use: Ceph, Device, or the image format in which the data
+                  passes through Glance.'
                 type: string
                 enum:
+                - Ceph
                 - Device
                 - Raw
                 - Qcow2
                 - Vdi
+              noCeph:
+                description: Why the Ceph transport is not used, although it is configured and spec.transport
+                  allows it.
+                type: object
+                required:
+                - reason
+                - message
+                properties:
+                  reason:
+                    description: Stable, machine-readable reason, for example CephUnavailable.
+                    type: string
+                    maxLength: 1024
+                  message:
+                    description: What went wrong, and what to do about it.
+                    type: string
+                    maxLength: 32768
               noDevice:
                 description: Why the Device transport is not used, although spec.transport allows it.
                 type: object

@@ -413,6 +413,7 @@ class Operator:
             sets=SetIndex(lambda key: self._queue.wake(key, SET_WAKE_SECONDS)),
             csi_auth_urls=settings.csi_auth_urls,
             devices=DeviceSettings(settings.devices and as_pods, own_namespace(), settings.cross_az_attach),
+            ceph_clusters=settings.ceph_clusters,
             claim_restores=RestoreIndex(lambda key: self._queue.wake(key, SET_WAKE_SECONDS)),
             started_at=clock.now(),
         )

@@ -6,6 +6,7 @@ and nobody would notice until it was needed.
 
 from __future__ import annotations
 
+import json
 import re
 import tomllib
 from collections.abc import Mapping
@@ -33,6 +34,24 @@ RoleOfNamespace = Annotated[str, Field(pattern=rf"^[a-z0-9][-a-z0-9]{{0,62}}={RO
 LogFormat = Literal["json", "text"]
 LogLevel = Literal["debug", "info", "warning", "error"]
 PositiveSeconds = Annotated[float, Field(gt=0, le=86_400)]
+
+
+class CephCluster(BaseModel, frozen=True, extra="forbid"):
+    """One entry of CINDERBANK_CEPH_CLUSTERS."""
+
+    name: Namespace
+    auth_url: str = Field(alias="authURL", pattern=ENDPOINT_PATTERN)
+    namespaces: tuple[Namespace, ...] = Field(min_length=1)
+    pools: tuple[Annotated[str, Field(min_length=1)], ...] = Field(default=("volumes",), min_length=1)
+    directory: Path
+    allow_http: bool = Field(alias="allowHTTP", default=False)
+
+    @property
+    def conf(self) -> Path:
+        return self.directory / "ceph.conf"
+
+    def keyring(self, *, writes: bool) -> Path:
+        return self.directory / ("write.keyring" if writes else "read.keyring")
 
 
 class Settings(BaseModel):
@@ -94,6 +113,10 @@ class Settings(BaseModel):
     amounts of data. It requires Kubernetes Jobs, `CINDERBANK_CSI_AUTH_URLS` and the RBAC permissions in
     deploy/devices.yaml. The chart's value `devices.enabled` sets it and grants the permissions. See
     docs/transport.md."""
+    ceph_clusters: tuple[CephCluster, ...] = ()
+    """The Ceph clusters for the Ceph transport, as a JSON list. Each has `name`, `authURL` (the Keystone of its cloud),
+    `namespaces` (which may use it), `directory` (with ceph.conf, read.keyring, and optionally write.keyring and cacert),
+    and optionally `pools` and `allowHTTP`. The chart's value `ceph.clusters` sets it. See docs/ceph.md."""
     cross_az_attach: bool = False
     """If `true`, the Device transport is used even if no node is in the availability zone of the volume. Set it if Nova
     has `cross_az_attach` enabled, as in clouds with different zones for volumes and servers."""
@@ -144,6 +167,11 @@ class Settings(BaseModel):
         if isinstance(value, str):
             return tuple(dict.fromkeys(part.strip() for part in value.split(",") if part.strip()))
         return value
+
+    @field_validator("ceph_clusters", mode="before")
+    @classmethod
+    def _from_json(cls, value: object) -> object:
+        return json.loads(value or "[]") if isinstance(value, str) else value
 
 
 class SettingsError(Exception):

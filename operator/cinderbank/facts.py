@@ -324,6 +324,8 @@ class TransferProgress:
     bytes_reused: int = 0
     rate_bytes_per_second: float = 0.0
     eta_seconds: float | None = None
+    bytes_read: int | None = None
+    """Set if the transport reads only a part of what it processes."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -438,7 +440,7 @@ class Named:
 
 @dataclass(frozen=True, slots=True)
 class Warned:
-    """A warning for the user. It does not stop the restore."""
+    """A warning for the user. It does not stop the backup or restore."""
 
     reason: str
     """One stable CamelCase word."""

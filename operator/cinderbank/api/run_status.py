@@ -41,7 +41,7 @@ from cinderbank.model import (
 from cinderbank.runs.pvc.creator import CreatorKind
 from cinderbank.runs.pvc.interface import AccessMode, VolumeMode
 from cinderbank.runs.pvc.metadata import MOST_KEY_CHARACTERS, MOST_NAMED
-from cinderbank.runs.state import TERMINAL_PHASES, Memory, Phase, Report
+from cinderbank.runs.state import TERMINAL_PHASES, Memory, Phase, Report, Transport
 
 TEMPORARIES_LIMIT = 64
 
@@ -110,6 +110,8 @@ class Progress(ApiModel):
     """Size of the volume in bytes."""
     bytes_processed: Count
     """Bytes of the volume that have been processed."""
+    bytes_read: Count | None = None
+    """Bytes that a backup has read from Ceph, which excludes holes and unchanged data. Unset with other transports."""
     bytes_stored: Count
     """Bytes written into the bank, after compression. 0 for a restore."""
     bytes_reused: Count
@@ -244,6 +246,15 @@ class Outcome(ApiModel):
     """True once no temporary resource is left in the cloud."""
 
 
+class NoCeph(ApiModel):
+    """Why the volume is not accessed directly in Ceph."""
+
+    reason: Word
+    """Stable, machine-readable reason, for example CephUnavailable."""
+    message: Text
+    """What went wrong, and what to do about it."""
+
+
 class NoDevice(ApiModel):
     """Why the volume is not used as a device."""
 
@@ -326,8 +337,10 @@ class RunStatus(ApiModel):
     content_format: Annotated[str, Cut(64)] | None = None
     """The disk image format that the volume's own bytes look like, such as qcow2, vmdk or luks. Unset for an ordinary
     disk. A cloud may mistake such a volume for an image."""
-    transport: Literal["Device", "Raw", "Qcow2", "Vdi"] | None = None
-    """The transport in use: Device, or the image format in which the data passes through Glance."""
+    transport: Literal["Ceph", "Device", "Raw", "Qcow2", "Vdi"] | None = None
+    """The transport in use: Ceph, Device, or the image format in which the data passes through Glance."""
+    no_ceph: NoCeph | None = None
+    """Why the Ceph transport is not used, although it is configured and spec.transport allows it."""
     no_device: NoDevice | None = None
     """Why the Device transport is not used, although spec.transport allows it."""
     transport_reason: Annotated[str, Field(max_length=64)] | None = None
@@ -380,7 +393,7 @@ class RunStatus(ApiModel):
             "observed_generation": generation,
             "phase": report.phase,
             "conditions": merge_conditions(report.conditions, before.get("conditions"), generation, now),
-            "progress": _progress(report, before.get("progress")),
+            "progress": _progress(memory, report, before.get("progress")),
             "temporaries": report.temporaries[:TEMPORARIES_LIMIT],
         }
         try:
@@ -413,6 +426,7 @@ def progress_of(seen: TransferProgress) -> Progress:
         percent=percent,
         bytes_total=_whole(seen.bytes_total),
         bytes_processed=_whole(seen.bytes_processed),
+        bytes_read=None if seen.bytes_read is None else _whole(seen.bytes_read),
         bytes_stored=_whole(seen.bytes_stored),
         bytes_reused=_whole(seen.bytes_reused),
         bytes_zero=_whole(seen.bytes_zero),
@@ -476,11 +490,14 @@ def shown_seconds(seconds: int) -> str:
     return f"{hours // 24}d{hours % 24}h"
 
 
-def _progress(report: Report, previous: object) -> Progress | None:
-    if report.progress is not None:
-        return progress_of(report.progress)
+def _progress(memory: Memory, report: Report, previous: object) -> Progress | None:
     try:
         last = Progress.model_validate(previous)
     except ValidationError:
-        return None
-    return at_rest(last, completed=report.phase is Phase.COMPLETED)
+        last = None
+    if report.progress is None:
+        return last and at_rest(last, completed=report.phase is Phase.COMPLETED)
+    progress = progress_of(report.progress)
+    if last and progress.bytes_read is None and memory.transport is Transport.CEPH:
+        return progress.model_copy(update={"bytes_read": last.bytes_read})  # the commit record does not have it
+    return progress

@@ -27,6 +27,7 @@ from cinderbank.model import (
     CloudCredentialsRef,
     Column,
     Count,
+    Cut,
     Duration,
     Matching,
     ObjectName,
@@ -141,6 +142,9 @@ class VolumeBackupStatus(RunStatus):
     server_description: Annotated[str, Field(max_length=256 << 10)] | None = None
     """Description of the server in the format of spec.server, as JSON text. Set if the volume is the only volume of a
     server."""
+    missed_change: Annotated[str, Cut(1024)] | None = None
+    """Set if the Ceph transport found changed data that Ceph had reported as unchanged. This backup then reads the whole
+    volume. The text names the earlier backups that may contain outdated data."""
     adopted: bool | None = None
     """True if this object adopted an existing backup in the bank instead of taking a snapshot."""
     ignores_delete: bool | None = None
@@ -376,10 +380,11 @@ class VolumeBackupSpec(ApiModel):
     incremental: Incremental = Incremental.AUTO
     """Auto creates an incremental backup, which stores only the changes since this site's newest usable backup of the
     volume, if there is one. Every backup can still be restored or deleted independently. Full stores all data again."""
-    transport: Literal["Auto", "Device", "Glance", "Raw", "Vdi", "Qcow2"] = "Auto"
-    """How the volume is read. Device attaches a copy of the volume to a Job. Raw and Vdi copy it into a Glance image of
-    that format, and a Vdi image contains only used data. Glance chooses between Raw and Vdi. Auto uses Device if
-    possible and otherwise Glance, with the reason in status.noDevice. Qcow2 is deprecated and means Glance."""
+    transport: Literal["Auto", "Ceph", "Device", "Glance", "Raw", "Vdi", "Qcow2"] = "Auto"
+    """How the volume is read. Ceph reads only the changed data of the snapshot, with a key that the administrator has
+    configured. Device attaches a copy of the volume to a Job. Raw and Vdi copy it into a Glance image of that format,
+    and a Vdi image contains only used data. Glance chooses between Raw and Vdi. Auto uses the first of Ceph, Device and
+    Glance that is possible, with the reasons in status.noCeph and status.noDevice. Qcow2 is deprecated and means Glance."""
     encrypted_volumes: EncryptedVolumes = EncryptedVolumes.REENCRYPT
     """How to back up a volume that Cinder encrypts. Reencrypt reads the plaintext from a device and encrypts it with
     the bank's encryption key. EscrowKey copies the ciphertext through Glance, and stores the volume's key from the key

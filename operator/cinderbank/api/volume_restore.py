@@ -560,11 +560,12 @@ class VolumeRestoreSpec(ApiModel):
     on_delete: OnDelete = OnDelete.DETACH
     """What happens to the restored volume when this object is deleted: Detach keeps it, Delete deletes it. Can be
     changed at any time."""
-    transport: Literal["Auto", "Device", "Glance", "Raw", "Qcow2"] = "Auto"
-    """How the volume is written. Device attaches it to a Job. Raw and Qcow2 create it from a Glance image of that
-    format, and a Qcow2 image contains only used data. Glance chooses between Raw and Qcow2. Auto uses Device if
-    possible and otherwise Glance, with the reason in status.noDevice. A backup whose content looks like a disk image
-    (other than LUKS) requires Device, or Qcow2 with a storage backend such as Ceph. See docs/transport.md."""
+    transport: Literal["Auto", "Ceph", "Device", "Glance", "Raw", "Qcow2"] = "Auto"
+    """How the volume is written. Ceph writes its RBD image, with a key that the administrator has configured. Device
+    attaches it to a Job. Raw and Qcow2 create it from a Glance image of that format, and a Qcow2 image contains only
+    used data. Glance chooses between Raw and Qcow2. Auto uses the first of Ceph, Device and Glance that is possible,
+    with the reasons in status.noCeph and status.noDevice. A backup whose content looks like a disk image (other than
+    LUKS) requires Ceph, Device, or Qcow2 with a storage backend such as Ceph. See docs/transport.md."""
     salvage: bool = False
     """If true, a damaged backup is restored as far as possible. Missing data is replaced by zeros and listed in
     status.lost. By default the restore of a damaged backup fails, and no volume is created."""

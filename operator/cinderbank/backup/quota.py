@@ -34,7 +34,7 @@ from cinderbank.runs.quota_steps import (
 )
 from cinderbank.runs.reconcile import REFUSED_TRIES
 from cinderbank.runs.rules import age_seconds
-from cinderbank.runs.state import known
+from cinderbank.runs.state import Transport, known
 from cinderbank.runs.steps import DeleteSnapshot, Step, TickContext
 
 PATIENCE = timedelta(hours=1)
@@ -47,7 +47,8 @@ GIVE_BACK = "give-back"
 def backup_standing(request: BackupRequest, memory: BackupMemory, now: datetime) -> Standing:
     source, state = known(memory.source), memory.set
     snapshot = Part.NONE if request.snapshot_id else part_of(memory, intents.SNAPSHOT, Part.WANTED)
-    need = Need(source.size_gib, source.volume_type, snapshot, part_of(memory, intents.VOLUME, Part.LATER))
+    volume = part_of(memory, intents.VOLUME, Part.NONE if memory.transport is Transport.CEPH else Part.LATER)
+    need = Need(source.size_gib, source.volume_type, snapshot, volume)
     if _is_giving_back(memory):
         need = replace(need, snapshot=Part.LEAVING, volume=Part.NONE)
     standing = replace(standing_of(need, memory, now), backup_id=memory.backup_id or "")
@@ -124,7 +125,7 @@ def _can_begin_again(o: BackupObserved) -> bool:
         or intents.has_lost(memory)
         or intents.made_something(memory, intents.VOLUME)
         or intents.find(memory, intents.IMAGE)
-        or memory.transfer_attempt
+        or (memory.transfer_attempt and not memory.no_ceph)  # a job checks at its end that its RBD snapshot exists
         or intents.tries(memory, GIVE_BACK) > o.request.retry_limit
     )
 

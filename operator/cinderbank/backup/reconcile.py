@@ -12,6 +12,7 @@ from cinderbank.backup.rules import next_step, with_updated_memory
 from cinderbank.backup.set_rules import is_snapshotting, observe_set, set_conditions
 from cinderbank.backup.source import of_claim, of_volume
 from cinderbank.backup.steps import BackupMemory, BackupObserved, BackupRequest, EncryptedVolumes
+from cinderbank.backup.transport import ceph
 from cinderbank.backup.transport.registry import TRANSPORTS
 from cinderbank.errors import CinderbankError
 from cinderbank.facts import (
@@ -106,9 +107,7 @@ def _with_resources(
     seen = _with_bank(seen, context, backup_id, tolerant=cleaning)
     if cleaning:
         return seen
-    if memory.transport is None and memory.source is not None and seen.bank is not None and seen.bank.intent:
-        for transport in TRANSPORTS:
-            seen = transport.observe(seen, context)
+    seen = _with_transports(seen, context)
     no_snapshot = first_usable(seen.snapshots, USELESS_SNAPSHOT) is None
     if memory.source is None or (memory.snapshot_taken_at is None and no_snapshot):
         seen = _with_source(seen, context)
@@ -116,6 +115,16 @@ def _with_resources(
         seen = _with_given(seen, context)
     seen = with_updated_memory(replace(seen, messages=messages_about(_suspects(seen), memory, context.cinder)))
     return with_quota_for(next_step(seen), seen, context)
+
+
+def _with_transports(seen: BackupObserved, context: TickContext) -> BackupObserved:
+    memory = seen.memory
+    if memory.transport is None and memory.source is not None and seen.bank is not None and seen.bank.intent:
+        for transport in TRANSPORTS:
+            seen = transport.observe(seen, context)
+    if memory.transport is ceph.NAME and memory.source is not None:
+        seen = ceph.observe(seen, context)
+    return seen
 
 
 def _snapshot_rests(o: BackupObserved) -> bool:
@@ -136,9 +145,10 @@ def _with_given(seen: BackupObserved, context: TickContext) -> BackupObserved:
 def _with_source(seen: BackupObserved, context: TickContext) -> BackupObserved:
     seen = _with_subject(_found_source(seen, context), context)
     source = seen.source
-    if source is None or not source.encrypted or seen.memory.source is not None:
+    if source is None or seen.memory.source is not None:
         return seen
-    if seen.request.encrypted_volumes is EncryptedVolumes.REFUSE:
+    seen = ceph.observe(seen, context)
+    if not source.encrypted or seen.request.encrypted_volumes is EncryptedVolumes.REFUSE:
         return seen
     seen = replace(seen, keeps_secrets=context.bank.keeps_secrets())
     encryption = context.cinder.volume_encryption(source.id)

@@ -25,6 +25,7 @@ from cinderbank.facts import (
 )
 from cinderbank.lineage import MAKER_TAGS
 from cinderbank.ports.bank import BackupDescription
+from cinderbank.ports.ceph import RbdVolume
 from cinderbank.ports.jobs import BackupTransfer
 from cinderbank.runs import intents
 from cinderbank.runs.cleanup import is_hopeless
@@ -105,6 +106,7 @@ class BackupMemory(Memory):
     server_description: str | None = None
     adopted: bool | None = None
     ignores_delete: bool | None = None
+    missed_change: str | None = field(default=None, kw_only=True)
 
 
 @dataclass(frozen=True, slots=True)
@@ -214,7 +216,7 @@ class CreateVolume(Effect):
 class StartTransfer(Effect):
     intent = intents.TRANSFER
     durable = True
-    image: ImageFacts | Device
+    image: ImageFacts | Device | RbdVolume
 
     def perform(self, o: BackupObserved, context: TickContext, memory: BackupMemory) -> BackupMemory:
         claimed = {} if memory.claim is None else to_tags(memory.claim, o.identity.namespace)

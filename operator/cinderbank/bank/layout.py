@@ -186,6 +186,11 @@ def index_part(site: str, backup_id: str, volume_id: str, attempt: int, part: in
     return index_prefix(site, backup_id, volume_id) + _place(attempt, part)
 
 
+def stamps(site: str, backup_id: str, volume_id: str, attempt: int, part: int) -> str:
+    """The key of a part of the stamps. Every release deletes a key of this form with its backup, and otherwise ignores it."""
+    return backup_prefix(site, backup_id, volume_id) + _place(attempt, part)
+
+
 def seal_prefix(site: str, backup_id: str) -> str:
     """The prefix of the only seal of this backup, for callers that do not know its volume."""
     return f"{folder(site, 'seals')}{_session(backup_id)}."

@@ -32,6 +32,7 @@ from cinderbank.facts import JobFailed, TransferSucceeded
 from cinderbank.jobs import heap_trimming
 from cinderbank.jobs.credential_renewal import keys_in
 from cinderbank.jobs.job import MAX_MESSAGE_CHARACTERS, Job, JobAccess, Result, load, tell, termination_message
+from cinderbank.ports.ceph import RbdVolume
 from cinderbank.ports.cloud import ImageData, KeyManager
 from cinderbank.ports.jobs import (
     BackupTransfer,
@@ -40,7 +41,7 @@ from cinderbank.ports.jobs import (
     CompareTransfer,
     CopyTransfer,
     RestoreTransfer,
-    device_in,
+    volume_in,
 )
 from cinderbank.process import secret_files
 from cinderbank.stores import opening
@@ -132,6 +133,8 @@ MOST_OF_OTHERS_BYTES = 512 << 20
 """Limits the memory that is reserved, which is more than is used: it includes the stack of each thread."""
 CHUNKS = 32
 """Room for so many chunks is added to that."""
+LIBRBD_BYTES = 256 << 20
+"""Room for the stacks of its threads, which have the usual size."""
 STACK_BYTES = 1 << 20
 """With the usual 8 MiB, the threads of a distant store would take all of that limit."""
 
@@ -143,6 +146,7 @@ def _bound(job: Job) -> None:
     kind = type(job.request)
     chunks_bytes = CHUNKS * max(bank.chunk_bytes for bank in job.access.banks)
     most_bytes = MOST_BYTES.get(kind, MOST_OF_OTHERS_BYTES + chunks_bytes)
+    most_bytes += LIBRBD_BYTES if isinstance(volume_in(job.request), RbdVolume) else 0
     _, allowed = resource.getrlimit(resource.RLIMIT_DATA)
     if allowed == resource.RLIM_INFINITY or allowed > most_bytes:
         resource.setrlimit(resource.RLIMIT_DATA, (most_bytes, most_bytes))
@@ -192,8 +196,8 @@ def _transfer(
     opened: ExitStack,
     open_bank: Callable[[int], StoredBank],
 ) -> TransferSucceeded:
-    device = device_in(request)
-    meter = ProgressMeter((device or request).size_bytes, tell)
+    volume = volume_in(request)
+    meter = ProgressMeter((volume or request).size_bytes, tell)
     if isinstance(request, CopyTransfer):
         if access.target is None:
             raise _incomplete("target")
@@ -201,7 +205,7 @@ def _transfer(
         copy = run_copy(request, source, target, meter)
         return TransferSucceeded(meter.now(), copy.description.content_hash)
     bank = open_bank(0)
-    glance, key_manager = (None, None) if device else _open_cloud(access, opened)
+    glance, key_manager = (None, None) if volume else _open_cloud(access, opened)
     match request:
         case BackupTransfer():
             content_hash = run_backup(

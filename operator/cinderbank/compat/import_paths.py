@@ -382,7 +382,7 @@ SPLIT: dict[str, tuple[str, ...]] = {
     "restore.placement": ("facts",),
     "restore.pvc.swap": ("restore.pvc.swap_binding",),
     "restore.rules": ("restore.transport.glance",),
-    "restore.transport.device": ("restore.unfinished", "restore.rules"),
+    "restore.transport.device": ("restore.transport.direct", "restore.unfinished", "restore.rules"),
     "runs.image_format": ("runs.qcow2_layout", "facts"),
     "runs.intents": ("facts",),
     "runs.rules": ("runs.transport.glance",),
@@ -394,6 +394,7 @@ SPLIT: dict[str, tuple[str, ...]] = {
     "transfer.backup": ("transfer.content_format", "transfer.transport.glance"),
     "transfer.pipeline": ("bank.store.concurrency", "transfer.progress"),
     "transfer.restore": ("transfer.transport.glance",),
+    "transfer.transport.device": ("transfer.transport.disk",),
 }
 """The modules and packages that still exist, and where the names are that have left them."""
 

@@ -106,6 +106,12 @@ class OpenStackCinder:
 
         return _tagged(self._lists.volumes, key, value, read_with)
 
+    @property
+    def url(self) -> str:
+        """The endpoint that requests are sent to."""
+        with mapped(Call("find", "the endpoint of Cinder")):
+            return str(self._cinder.get_endpoint() or "")
+
     def snapshots_tagged(self, key: str, value: str) -> Sequence[SnapshotFacts]:
         call = Call("list", f"snapshots with metadata {key}={value}")
 

@@ -22,18 +22,19 @@ from cinderbank.facts import (
     TransferFacts,
     VolumeFacts,
 )
+from cinderbank.ports.ceph import RbdVolume
 
 
 @dataclass(frozen=True, slots=True)
 class BackupTransfer:
-    """Copy a Glance image or a device into the bank as chunks, index parts and manifest. The operator writes the seal
+    """Copy a Glance image, a device or an RBD snapshot into the bank as chunks, index parts and manifest. The operator writes the seal
     afterwards."""
 
     site: str
     backup_id: BackupId
     attempt: int
     """1, 2, ... It is part of every chunk's key, so that no key is written twice."""
-    image: ImageFacts | Device
+    image: ImageFacts | Device | RbdVolume
     size_bytes: int
     """Size of the volume. The image MUST have exactly this size. A device that is a little larger is stored whole."""
     source: VolumeFacts
@@ -47,12 +48,12 @@ class BackupTransfer:
 
 @dataclass(frozen=True, slots=True)
 class RestoreTransfer:
-    """Copy a backup into a device or a `queued` Glance image, or compare an `active` image with the backup."""
+    """Copy a backup into a device, an RBD image or a `queued` Glance image, or compare an `active` image with the backup."""
 
     site: str
     backup_id: BackupId
     attempt: int
-    target: ImageId | Device
+    target: ImageId | Device | RbdVolume
     size_bytes: int
     salvage: bool = False
     """Write zeros for data that the bank has lost, instead of failing."""
@@ -65,7 +66,7 @@ class CompareTransfer:
 
     site: str
     backup_id: BackupId
-    target: ImageId | Device
+    target: ImageId | Device | RbdVolume
     size_bytes: int
     volume_bytes: int
     """Size of the scratch volume's disk. The image MUST be of a disk of this size. Data behind the end of the backup is not
@@ -92,9 +93,15 @@ class CopyTransfer:
 Transfer = BackupTransfer | RestoreTransfer | CompareTransfer | CopyTransfer
 
 
+def volume_in(request: object) -> Device | RbdVolume | None:
+    """The volume that a job accesses directly, if any. Such a job needs no credentials of the cloud."""
+    found = getattr(request, "image" if isinstance(request, BackupTransfer) else "target", None)
+    return found if isinstance(found, Device | RbdVolume) else None
+
+
 def device_in(request: object) -> Device | None:
     """The device that a job works on, if any."""
-    found = getattr(request, "image" if isinstance(request, BackupTransfer) else "target", None)
+    found = volume_in(request)
     return found if isinstance(found, Device) else None
 
 

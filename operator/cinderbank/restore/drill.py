@@ -13,6 +13,7 @@ from dataclasses import dataclass, replace
 
 from cinderbank.errors import CinderbankError, DataCorrupt, Retryable
 from cinderbank.facts import GIB, Device, ImageId, LostRanges, TransferSucceeded, size_gib
+from cinderbank.ports.ceph import RbdVolume
 from cinderbank.ports.jobs import CompareTransfer
 from cinderbank.restore.steps import CreateVolume, RestoreMemory, RestoreObserved, id_of
 from cinderbank.runs import intents
@@ -31,7 +32,7 @@ MOST_TRIES = 100
 class StartComparison(Effect):
     intent = intents.COMPARE
     durable = True
-    target: ImageId | Device
+    target: ImageId | Device | RbdVolume
     disk_bytes: int | None = None
     """The size of the disk in the image."""
 

@@ -32,6 +32,7 @@ from cinderbank.restore.pvc_state import ClaimMode, SwapStage
 from cinderbank.restore.quota import with_quota_for, with_quota_to_begin
 from cinderbank.restore.rules import next_step, with_updated_memory
 from cinderbank.restore.steps import OnDelete, RestoreMemory, RestoreObserved, RestoreRequest
+from cinderbank.restore.transport import ceph
 from cinderbank.restore.transport.registry import TRANSPORTS
 from cinderbank.restore.unfinished import with_own_volumes
 from cinderbank.runs import intents
@@ -171,6 +172,10 @@ def _observe_work(seen: RestoreObserved, context: TickContext, *, cleaning: bool
         return with_claim(seen, context) if has_begun else seen
     if memory.transport is None:
         seen = replace(seen, found=context.bank.find(seen.backup_id, memory.site))
+        for transport in TRANSPORTS if seen.found and memory.no_ceph else ():
+            seen = transport.observe(seen, context)
+    if memory.transport is ceph.NAME:
+        seen = ceph.observe(seen, context)
     seen = with_claim_to_bind(seen, context)
     try:
         if intents.is_done(memory, intents.PIN):

@@ -365,7 +365,7 @@ def _warnings_of(found: BackupDescription, gib: int) -> Iterator[Warned]:
 
 
 def transport(o: RestoreObserved) -> Step | None:
-    if o.memory.transport or not o.memory.no_device:
+    if o.memory.transport or not (o.memory.no_device or o.memory.no_ceph):
         return None
     return ChooseTransport(choose_transport(o, _found(o), target_gib(o.request, o.memory)))
 

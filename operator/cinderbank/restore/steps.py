@@ -29,6 +29,7 @@ from cinderbank.facts import (
     size_gib,
 )
 from cinderbank.ports.bank import BackupDescription, source_of
+from cinderbank.ports.ceph import RbdVolume
 from cinderbank.ports.jobs import RestoreTransfer
 from cinderbank.restore.placement import Offered, Placement, Plan, Survey, Wanted
 from cinderbank.restore.pvc_state import ClaimMode, Peer, Swap, SwapSet, Undone
@@ -236,8 +237,8 @@ BEING_MADE = frozenset({"creating", "downloading"})
 NEWEST_THAT_FITS = "NewestThatFits"
 
 
-def id_of(target: ImageId | Device) -> str:
-    return target.volume_id if isinstance(target, Device) else target
+def id_of(target: ImageId | Device | RbdVolume) -> str:
+    return target.volume_id if isinstance(target, Device | RbdVolume) else target
 
 
 def is_about_metadata(error: CinderbankError) -> bool:
@@ -371,7 +372,7 @@ class CreateImage(Effect):
 class StartTransfer(Effect):
     intent = intents.TRANSFER
     durable = True
-    target: ImageId | Device
+    target: ImageId | Device | RbdVolume
     salvage: bool
 
     def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:

@@ -74,7 +74,10 @@ def phase_of(memory: Memory, deleting: bool, phases: Sequence[tuple[str, Phase]]
     trouble = memory.current_error
     if trouble is not None and trouble.reason == NO_TRANSFER_SLOT:
         return Phase.QUEUED
-    return next((phase for step, phase in phases if intents.find(memory, step)), Phase.PENDING)
+    phase = next((phase for step, phase in phases if intents.find(memory, step)), Phase.PENDING)
+    # With a direct transport, the new volume of a restore comes before the transfer.
+    is_writing = phase is Phase.CREATING_VOLUME and memory.is_direct and intents.find(memory, intents.TRANSFER)
+    return Phase.TRANSFERRING if is_writing else phase
 
 
 def kstatus(s: Situation) -> tuple[Condition, ...]:

@@ -27,7 +27,9 @@ from cinderbank.facts import (
     UserMessage,
     VolumeFacts,
     VolumeId,
+    Warned,
 )
+from cinderbank.ports.ceph import CephAccess
 from cinderbank.runs.pvc.interface import ClaimedVolume
 from cinderbank.runs.quota import Shortage
 
@@ -59,12 +61,13 @@ TERMINAL_PHASES = frozenset({Phase.COMPLETED, Phase.FAILED, Phase.CANCELED})
 
 
 class Transport(StrEnum):
-    """How a job reaches a volume: as a device, or as an image in Glance. A choice is never AUTO or GLANCE."""
+    """How a job reaches a volume: in Ceph, as a device, or as an image in Glance. A choice is never AUTO or GLANCE."""
 
     AUTO = "Auto"
+    CEPH = "Ceph"
     DEVICE = "Device"
     GLANCE = "Glance"
-    """Like AUTO, but never a device."""
+    """Like AUTO, but always an image."""
     RAW = "Raw"
     QCOW2 = "Qcow2"
     """Only for restores."""
@@ -226,6 +229,7 @@ class Memory:
     """Set when it is chosen, before the first image is requested."""
     transport_reason: str = ""
     no_device: NoDevice | None = None
+    no_ceph: Warned | None = field(default=None, kw_only=True)
     intents: tuple[Intent, ...] = ()
     transfer_attempt: int = 0
     failures: int = 0
@@ -306,6 +310,8 @@ class Observed(Record):
     """Cinder's messages about failed resources since their step began, newest first."""
     can_attach: bool = False
     """True if the volume can be used as a device. Observed only until a transport is chosen."""
+    ceph: tuple[CephAccess, ...] = field(default=(), kw_only=True)
+    """The Ceph clusters that may be used. Observed until another transport is chosen."""
     runs_at_once: int = field(default=1, kw_only=True)
     no_glance: str = field(default="", kw_only=True)
     """This field and the one before it are never observed. They remain for compat/transport_choice.py and its callers."""

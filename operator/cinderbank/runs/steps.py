@@ -19,6 +19,7 @@ from typing import Any, ClassVar, Protocol
 from cinderbank.errors import CinderbankError, Conflict, Unsupported
 from cinderbank.facts import ImageId, SnapshotId, VolumeId
 from cinderbank.ports.bank import Bank
+from cinderbank.ports.ceph import CephKeys
 from cinderbank.ports.clock import Clock, Identities
 from cinderbank.ports.cloud import Cinder, Devices, Glance, KeyManager, Nova
 from cinderbank.ports.jobs import Transfers
@@ -100,6 +101,8 @@ class TickContext(Offline):
     is_bank_read_only: bool = field(default=False, kw_only=True)
     try_bank: Callable[[], None] = field(default=lambda: None, kw_only=True)
     """Raises why the bank would refuse a new backup. For a backup whose snapshot comes before its session."""
+    ceph: CephKeys | None = field(default=None, kw_only=True)
+    """None if no Ceph cluster is configured."""
     devices: Devices | None = None
     """None without a cluster."""
     nova: Callable[[], Nova] | None = None

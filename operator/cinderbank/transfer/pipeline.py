@@ -20,6 +20,7 @@ from cinderbank.bank.data.incremental import open_base
 from cinderbank.bank.data.pack_writer import PackWriter, Patched
 from cinderbank.bank.data.patching import pack_bytes, patch_for
 from cinderbank.bank.data.reader import BackupReader
+from cinderbank.bank.data.stamps import StampWriter, stamped_entries
 from cinderbank.bank.data.writer import (
     JOURNAL_ENTRIES,
     BackupWriter,
@@ -32,10 +33,10 @@ from cinderbank.bank.data.writer import (
 )
 from cinderbank.bank.format.block_hashes import Row, row_of_full
 from cinderbank.bank.format.chunk import Envelope
-from cinderbank.bank.format.index import GROUP_CHUNKS, Geometry, StoredObject, allocation_map
-from cinderbank.bank.format.manifest import EscrowedKey, Manifest, SourceHash
+from cinderbank.bank.format.index import GROUP_CHUNKS, Entry, Geometry, StoredObject, allocation_map
+from cinderbank.bank.format.manifest import EscrowedKey, Manifest, SourceHash, StampsRef
 from cinderbank.bank.format.records import Intent
-from cinderbank.bank.layout import AttemptRef, SessionRef
+from cinderbank.bank.layout import AttemptRef, SealKey, SessionRef
 from cinderbank.bank.metadata.keyring import BackupKeys
 from cinderbank.bank.object_lock.locks import AttemptLocks
 from cinderbank.bank.store import concurrency
@@ -381,15 +382,21 @@ class Attempt:
         self._earlier = Resumption(lending, session, number, source, geometry, keys)
         bases = () if intent is None else intent.bases
         opened = (open_base(lending, each, about.volume_id, geometry, keys) for each in bases)
-        self._base = next(filter(None, opened), None)
-        if locks and self._base:
-            locks.borrow_from(self._base.manifest)
-        if bases and self._base is None:
+        self.base = next(filter(None, opened), None)
+        if locks and self.base:
+            locks.borrow_from(self.base.manifest)
+        if bases and self.base is None:
             log.warning("no chunk of backup %s can be reused: everything is stored again", bases[0].backup_id)
-        self._lent: Iterator[StoredChunk | None] = iter(()) if self._base is None else self._base.lent()
+        self._lent: Iterator[StoredChunk | None] = iter(()) if self.base is None else self.base.lent()
         self._following = 0
         """The number of the next chunk that `_lent` yields."""
         self._pipeline = Pipeline(self._writer, meter.add, limits, uploads, self._known, original)
+        self._store, self.meter = store, meter
+        self.stamps = StampWriter(store, SealKey(*session, about.volume_id), number, geometry, keys)
+
+    def stamps_of_base(self) -> Iterator[tuple[bytes, Entry]]:
+        """As `stamped_entries`; nothing without a base."""
+        return iter(()) if self.base is None else stamped_entries(self._store, self.base.reader)
 
     def _known(self, index: int) -> Sequence[StoredChunk]:
         """Return the stored chunks for one number: first those of our own session, then that of the base."""
@@ -403,24 +410,31 @@ class Attempt:
         self._pipeline.run(pieces)
         if self._earlier.ignored:
             log.warning("%d journal objects could not be used", self._earlier.ignored)
-        if self._base is not None and self._base.unreadable is not None:
+        if self.base is not None and self.base.unreadable is not None:
             log.warning(
                 "backup %s is damaged; chunks that could not be reused were stored again: %s",
-                self._base.backup_id,
-                self._base.unreadable.message,
+                self.base.backup_id,
+                self.base.unreadable.message,
             )
 
     def finish(
-        self, source_hash: SourceHash, escrow: EscrowedKey | None, transport: str | None, content_format: str | None
+        self,
+        source_hash: SourceHash,
+        escrow: EscrowedKey | None,
+        transport: str | None,
+        content_format: str | None,
+        stamps: StampsRef | None = None,
     ) -> Manifest:
         """Write the manifest, as `BackupWriter.finish`."""
         about = replace(
             self._about,
             stored_bytes=self._pipeline.stored_bytes,
             reused_bytes=self._pipeline.reused_bytes,
-            base_id=None if self._base is None else self._base.backup_id,
+            base_id=None if self.base is None else self.base.backup_id,
             transport=transport,
             content_format=content_format,
         )
         intent_id = None if self._intent is None else self._intent.intent_id
-        return self._writer.finish(about, self._bank_id, self._pipeline.zero_bytes, source_hash, escrow, intent_id)
+        return self._writer.finish(
+            about, self._bank_id, self._pipeline.zero_bytes, source_hash, escrow, intent_id, stamps
+        )

@@ -64,6 +64,7 @@ class ProgressMeter:
         self._clock = clock
         self._lock = threading.Lock()
         self._processed = self._stored = self._zero = self._reused = 0
+        self._read: int | None = None
         self._samples: list[Sample] = []
         self._told_at = clock()
 
@@ -80,6 +81,11 @@ class ProgressMeter:
             progress = self._snapshot(now)
             self._keep((now, self._processed))
         self._emit(progress)
+
+    def add_read(self, count: int) -> None:
+        """Count bytes that were read from the source, for a transport that can skip some."""
+        with self._lock:
+            self._read = (self._read or 0) + count
 
     def restart(self) -> None:
         """Start again at zero, because the same bytes are sent again."""
@@ -101,7 +107,9 @@ class ProgressMeter:
         samples = [*self._samples, (now, self._processed)]
         rate = _rate(_before(samples, now - RATE_WINDOW_SECONDS), samples[-1])
         eta = eta_seconds(samples, self._total)
-        return TransferProgress(self._total, self._processed, self._stored, self._zero, self._reused, rate, eta)
+        return TransferProgress(
+            self._total, self._processed, self._stored, self._zero, self._reused, rate, eta, self._read
+        )
 
     def now(self) -> TransferProgress:
         with self._lock:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Protocol
 
 from cinderbank.backup.steps import BackupObserved
-from cinderbank.backup.transport import device, glance
+from cinderbank.backup.transport import ceph, device, glance
 from cinderbank.runs.state import TransportChoice
 from cinderbank.runs.steps import Step
 from cinderbank.runs.transport.interface import RunTransport
@@ -19,7 +19,7 @@ class BackupTransport(RunTransport[BackupObserved], Protocol):
         """What follows if the job cannot open the data. None leaves the job to `transfer_step`."""
 
 
-TRANSPORTS: tuple[BackupTransport, ...] = (device, glance)
+TRANSPORTS: tuple[BackupTransport, ...] = (ceph, device, glance)
 
 
 def choose_transport(o: BackupObserved) -> TransportChoice:

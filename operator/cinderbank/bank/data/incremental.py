@@ -121,6 +121,10 @@ class Base:
     def manifest(self) -> Manifest:
         return self._reader.manifest
 
+    @property
+    def reader(self) -> BackupReader:
+        return self._reader
+
     def lent(self) -> Iterator[StoredChunk | None]:
         """Yield, for chunk 0, 1, ..., the stored chunk that can be reused if its bytes are the same; None for holes,
         for lost chunks, and where the length of the chunk has changed."""

@@ -41,7 +41,7 @@ from cinderbank.bank.format.index import (
     unpack_entry,
 )
 from cinderbank.bank.format.index_parts import read_part_body
-from cinderbank.bank.format.manifest import MAX_SESSIONS, EscrowedKey, Manifest, PartRef, SourceHash
+from cinderbank.bank.format.manifest import MAX_SESSIONS, EscrowedKey, Manifest, PartRef, SourceHash, StampsRef
 from cinderbank.bank.format.records import Fields, canonical, to_json
 from cinderbank.bank.layout import AttemptRef, SessionRef
 from cinderbank.bank.metadata.chunk_presence import ChunkListing
@@ -245,6 +245,7 @@ class BackupWriter:
         source_hash: SourceHash,
         escrow: EscrowedKey | None = None,
         intent_id: str | None = None,
+        stamps: StampsRef | None = None,
     ) -> Manifest:
         """Read the index back, check that every stored chunk exists, then write the manifest: `description` with the
         content hash and the amount of data that were computed. `intent_id` is that of the intent that pinned the bases.
@@ -269,6 +270,7 @@ class BackupWriter:
             None if self.keys is None else self.keys.hash_key_id,
             escrow,
             intent_id if len(self._sessions) > 1 else None,
+            stamps=stamps,
         )
         if self.locks is not None:
             manifest = replace(manifest, lock=self.locks.claim(manifest))

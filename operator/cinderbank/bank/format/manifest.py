@@ -19,7 +19,7 @@ from cinderbank.bank.format.index import Entry, Geometry, Named, StoredObject
 from cinderbank.bank.format.records import PATCHES, VOLUME_ENCRYPTION, Fields, LockClaim, to_json
 from cinderbank.bank.layout import AttemptRef, SealKey, SessionRef
 from cinderbank.errors import BrokenInvariant, DataCorrupt
-from cinderbank.facts import VolumeEncryption
+from cinderbank.facts import BackupId, VolumeEncryption
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.ports.cloud import MAX_PAYLOAD_BYTES, Secret
 
@@ -96,6 +96,17 @@ class PartRef:
 
 
 @dataclass(frozen=True, slots=True)
+class StampsRef:
+    """The stamps of a backup (`bank.data.stamps`)."""
+
+    parts: tuple[PartRef, ...]
+    sequence: int
+    """The number of earlier backups in a row that have stamps. It selects the chunks to verify."""
+    earlier: tuple[BackupId, ...]
+    """The last of these backups, oldest first."""
+
+
+@dataclass(frozen=True, slots=True)
 class SourceHash:
     """The hash that Glance states for the source image. `verified`: the bytes that were read have this hash."""
 
@@ -121,6 +132,7 @@ class Manifest:
     intent_id: str | None = None
     """The id of the intent that protected the borrowed chunks; None when nothing was borrowed."""
     lock: LockClaim | None = None
+    stamps: StampsRef | None = None
 
     @property
     def key(self) -> SealKey:
@@ -181,6 +193,8 @@ def dump(manifest: Manifest) -> bytes:
     }
     if manifest.lock is not None:
         fields["lock"] = manifest.lock.to_fields()
+    if manifest.stamps is not None:
+        fields["stamps"] = asdict(manifest.stamps)
     required = []
     if manifest.geometry.block_bytes:
         content["block_bytes"] = manifest.geometry.block_bytes
@@ -237,7 +251,7 @@ def _parse(body: bytes, where: str) -> Manifest:
     return Manifest(
         description=description,
         geometry=geometry,
-        parts=tuple(PartRef(r.integer("attempt", 1, layout.MAX_ATTEMPT), r.hex("hash", 64)) for r in parts),
+        parts=tuple(map(_part, parts)),
         sessions=_sessions(document, description),
         bank_id=document.text("bank_id"),
         zero_bytes=content.integer("zero_bytes", 0, geometry.size_bytes),
@@ -248,7 +262,23 @@ def _parse(body: bytes, where: str) -> Manifest:
         escrow=escrow,
         intent_id=document.optional("intent_id", document.uuid),
         lock=LockClaim.of(document),
+        stamps=_stamps(document, geometry),
     )
+
+
+def _part(fields: Fields) -> PartRef:
+    return PartRef(fields.integer("attempt", 1, layout.MAX_ATTEMPT), fields.hex("hash", 64))
+
+
+def _stamps(document: Fields, geometry: Geometry) -> StampsRef | None:
+    """None if the field is absent or invalid: a hint never prevents a restore."""
+    try:
+        fields = document.object("stamps")
+        parts = tuple(map(_part, fields.objects("parts", geometry.part_count)))
+        earlier = tuple(BackupId(each) for each in fields.texts("earlier") if layout.is_backup_id(each))
+        return StampsRef(parts, fields.integer("sequence"), earlier)
+    except DataCorrupt:
+        return None
 
 
 def _sessions(document: Fields, own: BackupDescription) -> tuple[SessionRef, ...]:

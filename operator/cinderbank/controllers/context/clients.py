@@ -12,6 +12,7 @@ from cinderbank.api.backup_bank import BackupBankSpec
 from cinderbank.api.bank_conditions import refusal
 from cinderbank.api.bank_status import BackupBankStatus
 from cinderbank.cache import Cache
+from cinderbank.config import CephCluster
 from cinderbank.controllers.context.banks import Banks, OpenBank
 from cinderbank.controllers.context.clouds import Cloud, Clouds
 from cinderbank.controllers.context.orphans import OrphanCleaner
@@ -84,6 +85,7 @@ class Context:
     sets: SetIndex
     csi_auth_urls: tuple[str, ...] = ()
     devices: DeviceSettings = field(default_factory=DeviceSettings)
+    ceph_clusters: tuple[CephCluster, ...] = field(default=(), kw_only=True)
     claim_restores: RestoreIndex = field(default_factory=RestoreIndex)
     surveys: OwnerCache = field(default_factory=OwnerCache)
     makers: Cache[tuple[str, ...], BackupOrigin] = field(default_factory=lambda: Cache(MOST_MAKERS))

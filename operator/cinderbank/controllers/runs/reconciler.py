@@ -28,6 +28,7 @@ from cinderbank.controllers.backup_origins import earlier_of, home_of, maker_tag
 from cinderbank.controllers.bank.recovery_points import forget_point
 from cinderbank.controllers.context.bandwidth import sharing_transfers
 from cinderbank.controllers.context.banks import OpenBank
+from cinderbank.controllers.context.ceph import ceph_keys
 from cinderbank.controllers.context.clients import Context
 from cinderbank.controllers.context.clouds import Cloud, claims_refusal
 from cinderbank.controllers.context.orphans import PATIENCE
@@ -310,6 +311,7 @@ class Reconciler(ABC):
             whereabouts=cloud.whereabouts,
             is_bank_read_only=bank is not None and bank.bank.read_only,
             try_bank=lambda: bank.bank.try_writing() if bank else None,
+            ceph=partial(ceph_keys, context.ceph_clusters, key.namespace, cloud) if context.ceph_clusters else None,
             devices=KubeDevices(context, key, cloud, open_nodes),
             ask_quota=partial(context.turns.quota.ask, key),
             take_turn=lambda: context.turns.take(key, raw, at_once),

@@ -7,7 +7,7 @@ from typing import Protocol
 from cinderbank.facts import VolumeFacts
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.restore.steps import CreateVolume, RestoreObserved
-from cinderbank.restore.transport import device, glance
+from cinderbank.restore.transport import ceph, device, glance
 from cinderbank.runs.state import TransportChoice
 from cinderbank.runs.steps import Step
 from cinderbank.runs.transport.interface import RunTransport
@@ -21,7 +21,7 @@ class RestoreTransport(RunTransport[RestoreObserved], Protocol):
         """Lets a job write or compare the new volume. None once it has its data and its name; never for a drill."""
 
 
-TRANSPORTS: tuple[RestoreTransport, ...] = (device, glance)
+TRANSPORTS: tuple[RestoreTransport, ...] = (ceph, device, glance)
 
 
 def choose_transport(o: RestoreObserved, found: BackupDescription, gib: int) -> TransportChoice:

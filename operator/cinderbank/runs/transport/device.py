@@ -41,7 +41,7 @@ def with_check(seen: L, context: TickContext, zone: str | None, *, is_needed: bo
     """Adds whether a volume of this zone can be attached. `is_needed` is true if Glance cannot do the work: then an
     outage is raised, and does not decide."""
     asked = seen.request.transport
-    if asked not in (Transport.AUTO, Transport.DEVICE) or seen.memory.no_device or context.devices is None:
+    if asked not in (Transport.AUTO, Transport.DEVICE) or seen.ceph or seen.memory.no_device or context.devices is None:
         return seen
     try:
         context.devices.check(zone)

@@ -12,11 +12,7 @@ from __future__ import annotations
 
 import mmap
 import os
-import re
-import threading
-from collections import deque
-from collections.abc import Callable, Iterable, Iterator
-from concurrent.futures import Future
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from functools import partial
@@ -24,26 +20,25 @@ from functools import partial
 import numpy as np
 
 from cinderbank.bank.data.reader import BackupReader
-from cinderbank.bank.format.index import ALLOCATION_BITS, Entry, Geometry, allocation_map
+from cinderbank.bank.format.index import Geometry
 from cinderbank.bank.format.manifest import Manifest, SourceHash
 from cinderbank.bank.metadata.keyring import BackupKeys
 from cinderbank.bank.store.concurrency import IN_FLIGHT_BYTES
 from cinderbank.bank.store.interface import Buffer
-from cinderbank.bank.store.parallel import MOST_WAITING, meanwhile
+from cinderbank.bank.store.parallel import meanwhile
 from cinderbank.errors import DataCorrupt, InvalidSpec, Retryable, Unsupported
 from cinderbank.facts import ENCRYPTION_TAG, MIB, Device, LostRanges
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.ports.jobs import CompareTransfer, RestoreTransfer
 from cinderbank.runs.transport.disk_size import is_disk_of
 from cinderbank.transfer.content_format import LOOKED_AT_BYTES, content_format
-from cinderbank.transfer.image_writer import RangeCollector
 from cinderbank.transfer.pipeline import Limits, Unread, limits_for
 from cinderbank.transfer.progress import ProgressMeter
+from cinderbank.transfer.transport.disk import compare_disk, part_ranges, write_disk
 from cinderbank.transfer.transport.interface import BeginAttempt, JobTransport
 
 MOST_HEADER_BYTES = 64 * MIB
 """Some back ends keep the LUKS header inside of the volume's size, so the device is shorter. LUKS2 takes 16 MiB."""
-ALL_ALLOCATED = (1 << ALLOCATION_BITS) - 1
 
 
 @dataclass(frozen=True, slots=True)
@@ -111,6 +106,8 @@ class BlockDevice:
     Methods raise Retryable (DeviceFailed) for an I/O error.
     """
 
+    starts_as_zeros = False
+
     def __init__(self, descriptor: int, device: Device, chunk_bytes: int) -> None:
         self._descriptor = descriptor
         self._device = device
@@ -140,7 +137,7 @@ class BlockDevice:
 
         Raises Unsupported (TargetTooSmall) if data would lie behind the end of the device.
         """
-        buffer, offset, part = self.buffer(), index * self._chunk_bytes, self._chunk_bytes // ALLOCATION_BITS
+        buffer, offset = self.buffer(), index * self._chunk_bytes
         _array(buffer)[: len(plain)] = _array(plain)  # numpy copies without the GIL
         _array(buffer)[len(plain) :] = 0
         there = self._within(offset, len(buffer))
@@ -150,9 +147,8 @@ class BlockDevice:
                 " and the backup has data beyond that; add 1 to spec.target.sizeGiB in a new VolumeRestore",
                 reason="TargetTooSmall",
             )
-        for run in re.finditer("1+", f"{parts:b}"[::-1]):
-            first, end = run.start() * part, min(run.end() * part, there)
-            self._move("write", os.pwritev, buffer[first:end], offset + first)
+        for first, end in part_ranges(parts, self._chunk_bytes):
+            self._move("write", os.pwritev, buffer[first : min(end, there)], offset + first)
 
     def flush(self) -> None:
         with self._failing("flush"):
@@ -209,87 +205,16 @@ def open_device(device: Device, chunk_bytes: int, *, writes: bool = False) -> It
 def write_backup(
     reader: BackupReader, device: Device, meter: ProgressMeter, *, salvage: bool, resumes: bool
 ) -> LostRanges | None:
-    """Write the backup, and zeros behind it up to the end of the volume; then flush. Idempotent.
-
-    With `resumes`, a chunk that the device has already is not fetched. With `salvage`, lost data becomes zeros, and its
-    ranges are returned. Raises what the device and the reader raise.
-    """
-    geometry, digest = reader.geometry, reader.envelope().digest
-    # Each access takes a buffer, and many chunks may arrive at once.
-    turns = threading.Semaphore(limits_for(geometry.chunk_bytes).in_flight)
-    with open_device(device, geometry.chunk_bytes, writes=True) as opened:
-
-        def write(index: int, entry: Entry | None) -> bool:
-            """Returns true if the chunk is lost."""
-            plain: Buffer = b""
-            parts, is_lost = 0 if entry is None else entry.allocation, entry is None
-            if resumes or parts != ALL_ALLOCATED:
-                found = opened.read(index)
-                if resumes and entry is not None and not entry.is_hole and digest(found) == entry.hash:
-                    return False
-                parts |= allocation_map(found)
-                del found
-            if entry is not None and not entry.is_hole:
-                try:
-                    plain = reader.read_chunk(entry)
-                except DataCorrupt:
-                    if not salvage:
-                        raise
-                    is_lost = True
-            if parts:
-                with turns:
-                    opened.write(index, plain, parts)
-            return is_lost
-
-        lost = _each_chunk(write, reader.entries_left() if salvage else reader.entries(), reader, meter)
-        behind = range(geometry.chunk_count, -(-max(device.size_bytes, opened.size_bytes) // geometry.chunk_bytes))
-        for _ in _in_order(write, ((index, None) for index in behind), reader):
-            meter.add(geometry.chunk_bytes, zero=geometry.chunk_bytes)
-        opened.flush()
-    return lost
+    """Open the device, and write it as `write_disk` does."""
+    with open_device(device, reader.geometry.chunk_bytes, writes=True) as opened:
+        size_bytes = max(device.size_bytes, opened.size_bytes)
+        return write_disk(reader, opened, size_bytes, meter, salvage=salvage, resumes=resumes)
 
 
 def compare_backup(reader: BackupReader, device: Device, meter: ProgressMeter) -> LostRanges | None:
-    """Return the chunks of the device that differ from the backup's index. Raises what the device and the reader raise."""
-    geometry, digest = reader.geometry, reader.envelope().digest
-    with open_device(device, geometry.chunk_bytes) as opened:
-
-        def differs(index: int, entry: Entry | None) -> bool:
-            found = opened.read(index, geometry.chunk_length(index))
-            return bool(_array(found).max()) if entry is None or entry.is_hole else digest(found) != entry.hash
-
-        return _each_chunk(differs, reader.entries(), reader, meter)
-
-
-Work = Callable[[int, Entry | None], bool]
-
-
-def _each_chunk(
-    work: Work, entries: Iterable[Entry | None], reader: BackupReader, meter: ProgressMeter
-) -> LostRanges | None:
-    """Return the ranges of the chunks for which `work` is true."""
-    ranges = RangeCollector()
-    for index, (entry, is_marked) in enumerate(_in_order(work, enumerate(entries), reader)):
-        length = reader.geometry.chunk_length(index)
-        meter.add(length, zero=length if entry is None or entry.is_hole else 0)
-        ranges.add(length, is_marked)
-    return ranges.lost()
-
-
-def _in_order(
-    work: Work, chunks: Iterable[tuple[int, Entry | None]], reader: BackupReader
-) -> Iterator[tuple[Entry | None, bool]]:
-    """Work on several chunks at once, and yield the results in order. No thread runs any more when it raises."""
-    chunk_bytes, waiting = reader.geometry.chunk_bytes, deque[tuple[Entry | None, Future[bool]]]()
-    least = limits_for(chunk_bytes).in_flight
-    with reader.flight(least, reserved_bytes=least * chunk_bytes) as flight:
-        for index, entry in chunks:
-            waiting.append((entry, flight.submit(work, index, entry)))
-            # One slow chunk does not stop the others, but one that has failed does.
-            while waiting and (flight.has_failed or waiting[0][1].done() or len(waiting) > MOST_WAITING):
-                oldest, result = waiting.popleft()
-                yield oldest, result.result()
-        yield from ((entry, result.result()) for entry, result in waiting)
+    """Open the device, and compare it as `compare_disk` does."""
+    with open_device(device, reader.geometry.chunk_bytes) as opened:
+        return compare_disk(reader, opened, meter)
 
 
 def _array(data: Buffer) -> np.typing.NDArray[np.uint8]:

@@ -6,18 +6,22 @@ import time
 from collections.abc import Callable
 
 from cinderbank.facts import Device, ImageFacts, ImageId
+from cinderbank.ports.ceph import RbdVolume
 from cinderbank.ports.cloud import ImageData, KeyManager
+from cinderbank.transfer.transport.ceph import CephTransport
 from cinderbank.transfer.transport.device import DeviceTransport
 from cinderbank.transfer.transport.glance import GlanceTransport
 from cinderbank.transfer.transport.interface import JobTransport
 
 
 def open_transport(
-    data: Device | ImageFacts | ImageId,
+    data: RbdVolume | Device | ImageFacts | ImageId,
     glance: ImageData | None,
     key_manager: KeyManager | None = None,
     sleep: Callable[[float], None] = time.sleep,
 ) -> JobTransport:
+    if isinstance(data, RbdVolume):
+        return CephTransport(data, sleep)
     if isinstance(data, Device):
         return DeviceTransport(data)
     return GlanceTransport(data.id if isinstance(data, ImageFacts) else data, glance, key_manager, sleep)

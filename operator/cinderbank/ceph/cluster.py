@@ -1,0 +1,83 @@
+"""Connects to a Ceph cluster, and translates the errors of its libraries."""
+
+from __future__ import annotations
+
+import errno
+from collections.abc import Iterator
+from contextlib import contextmanager
+from ctypes import byref, c_void_p
+
+from cinderbank.ceph.library import call
+from cinderbank.errors import Unavailable, Unsupported
+from cinderbank.ports.ceph import CEPH_UNAVAILABLE, CEPH_UNUSABLE, CephAccess
+from cinderbank.process import secret_files
+
+_TIMEOUTS_SECONDS = {"client_mount_timeout": "15", "rados_mon_op_timeout": "30", "rados_osd_op_timeout": "120"}
+"""ceph.conf can change them. An OSD that has failed is replaced after about 30 seconds."""
+_OVERRIDES = {
+    "keyring": "/dev/null",
+    "admin_socket": "",
+    # Ceph logs a key that it cannot decode.
+    "log_to_file": "false",
+    "log_to_stderr": "false",
+    "err_to_stderr": "false",
+    # Each byte is used once, so caches and the merging of requests only cost memory and time.
+    "rbd_cache": "false",
+    "rbd_plugins": "",
+    "rbd_io_scheduler": "none",
+}
+_REFUSALS = frozenset(
+    {errno.EPERM, errno.EACCES, errno.ENOENT, errno.EINVAL, errno.ENOSYS, errno.EOPNOTSUPP, errno.EROFS}
+)
+
+
+@contextmanager
+def translated(action: str) -> Iterator[None]:
+    """Replace OSError by Unsupported (CephUnusable) if a retry cannot help, and otherwise by Unavailable."""
+    try:
+        yield
+    except OSError as error:
+        message = f"cannot {action}: {error.strerror}"
+        if error.errno in _REFUSALS:
+            message += "; check ceph.conf, the key and its capabilities (docs/ceph.md)"
+            raise Unsupported(message, reason=CEPH_UNUSABLE) from error
+        raise Unavailable(message, reason=CEPH_UNAVAILABLE) from error
+
+
+@contextmanager
+def connect(access: CephAccess) -> Iterator[c_void_p]:
+    """Yield the handle of the cluster. Raises as `translated`."""
+    cluster = c_void_p()
+    with translated(f"create the Ceph client {access.client}"):
+        call("rados_create2", byref(cluster), b"ceph", access.client.encode(), 0)
+    try:
+        with translated(f"connect to Ceph cluster {access.name} as {access.client}"):
+            _configure(cluster, access)
+            call("rados_connect", cluster)
+        yield cluster
+    finally:
+        call("rados_shutdown", cluster)
+
+
+def _configure(cluster: c_void_p, access: CephAccess) -> None:
+    for name, value in {**_OVERRIDES, "key": access.key}.items():
+        call("rados_conf_set", cluster, name.encode(), value.encode())
+    # Of two values in one section, Ceph takes the later one.
+    defaults = "".join(f"{name} = {seconds}\n" for name, seconds in _TIMEOUTS_SECONDS.items())
+    with secret_files({"ceph.conf": f"[global]\n{defaults}{access.conf}".encode()}) as folder:
+        call("rados_conf_read_file", cluster, bytes(folder / "ceph.conf"))
+
+
+@contextmanager
+def open_pool(cluster: c_void_p, pool: str | int) -> Iterator[c_void_p]:
+    """Yield the I/O context of the pool with this name or id. Raises as `translated`."""
+    context = c_void_p()
+    with translated(f"open Ceph pool {pool}"):
+        if isinstance(pool, str):
+            call("rados_ioctx_create", cluster, pool.encode(), byref(context))
+        else:
+            call("rados_ioctx_create2", cluster, pool, byref(context))
+    try:
+        yield context
+    finally:
+        call("rados_ioctx_destroy", context)

@@ -1,0 +1,70 @@
+"""Derives the stamp of each chunk of a snapshot from the versions of its RADOS objects, without reading them.
+
+Every write raises the version of an object (doc/dev/versions.rst of Ceph). RBD's object map and fast-diff are not used,
+because they have missed changes (ceph/ceph#44483 and #52109).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import ExitStack
+from ctypes import byref, c_int64, c_uint64, c_void_p
+from dataclasses import astuple
+
+from cinderbank.bank.data.stamps import HOLE, stamp_of
+from cinderbank.bank.format.index import Geometry
+from cinderbank.ceph.cluster import open_pool, translated
+from cinderbank.ceph.image import Image
+from cinderbank.ceph.library import call
+from cinderbank.errors import Unsupported
+from cinderbank.ports.ceph import CEPH_UNUSABLE
+
+_OBJECTS_AT_ONCE = 128
+
+Version = tuple[int, int, int] | None
+"""Version, size and modification time of an object; None if it does not exist."""
+
+
+def chunk_stamps(image: Image, geometry: Geometry) -> Iterator[bytes]:
+    """Yield the stamp of every chunk in order. The layout MUST be standard. Raises as `cluster.translated`."""
+    layout, identity = image.layout, repr(astuple(image.layout))
+    object_count = -(-image.size_bytes // layout.object_bytes)
+    fetched, versions = range(0), list[Version]()
+    for index in range(geometry.chunk_count):
+        offset, length = index * geometry.chunk_bytes, geometry.chunk_length(index)
+        first, end = offset // layout.object_bytes, -(-(offset + length) // layout.object_bytes)
+        if end > fetched.stop:
+            fetched = range(first, min(max(end, first + _OBJECTS_AT_ONCE), object_count))
+            versions = _versions(image, fetched)
+        own = versions[first - fetched.start : end - fetched.start]
+        is_hole = not any(own) and offset >= layout.overlap_bytes
+        yield HOLE if is_hole else stamp_of(f"{identity} {offset} {length} {own}")
+
+
+def _versions(image: Image, numbers: range) -> list[Version]:
+    requests = [(c_void_p(), c_uint64(), c_int64()) for _ in numbers]
+    with (
+        open_pool(image.cluster, image.layout.pool_id) as pool,
+        translated(f"read the object versions of {image.name}"),
+        ExitStack() as completions,
+    ):
+        call("rados_ioctx_snap_set_read", pool, image.snapshot_number)
+        # librados writes into the requests, so each is awaited, also after an error.
+        with ExitStack() as in_flight:
+            for number, (completion, size, mtime) in zip(numbers, requests, strict=True):
+                name = f"{image.layout.object_prefix}.{number:016x}".encode()
+                call("rados_aio_create_completion2", None, None, byref(completion))
+                completions.callback(call, "rados_aio_release", completion)
+                call("rados_aio_stat", pool, name, completion, byref(size), byref(mtime))
+                in_flight.callback(call, "rados_aio_wait_for_complete", completion)
+        return [_version(*each) for each in requests]
+
+
+def _version(completion: c_void_p, size: c_uint64, mtime: c_int64) -> Version:
+    try:
+        call("rados_aio_get_return_value", completion)
+    except FileNotFoundError:
+        return None
+    if not (version := call("rados_aio_get_version", completion)):
+        raise Unsupported("Ceph reports no version for an object, so changes cannot be found", reason=CEPH_UNUSABLE)
+    return version, size.value, mtime.value

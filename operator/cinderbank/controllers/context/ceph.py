@@ -1,0 +1,59 @@
+"""Decides whether a namespace may use the operator's Ceph keys with its cloud.
+
+A key reaches the volumes of every project, and Cinder's answers alone say which image a job opens. So these answers must
+come from the Cinder that the administrator trusts, whatever the namespace's clouds.yaml says. See docs/security.md.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+
+from cinderbank.ceph.credentials import read_access, read_text
+from cinderbank.config import CephCluster
+from cinderbank.controllers.context.clouds import CACERT, Cloud
+from cinderbank.errors import Unsupported
+from cinderbank.ports.ceph import CEPH_NOT_ALLOWED, CephAccess
+
+
+def ceph_keys(clusters: Sequence[CephCluster], namespace: str, cloud: Cloud, writes: bool) -> tuple[CephAccess, ...]:
+    """Implements `ports.ceph.CephKeys`. The files are read each time, so a new key needs no restart."""
+    listed = [each for each in clusters if namespace in each.namespaces]
+    if not listed:
+        raise _refused(f"namespace {namespace} is not among the namespaces of any Ceph cluster")
+    same_cloud = [each for each in listed if _keystone(each.auth_url) == _keystone(cloud.auth_url)]
+    if not same_cloud:
+        raise _refused(f"auth_url {cloud.auth_url} of {cloud.secret} is not the authURL of any Ceph cluster")
+    for each in same_cloud:
+        if problem := _why_untrusted(each, cloud):
+            raise _refused(f"{cloud.secret}, cloud {cloud.name!r}: {problem}")
+    usable = [each for each in same_cloud if not writes or each.keyring(writes=True).exists()]
+    if not usable:
+        raise _refused(f"the Secret of Ceph cluster {same_cloud[0].name} has no write.keyring, which restores need")
+    return tuple(read_access(each.name, each.conf, each.keyring(writes=writes), each.pools) for each in usable)
+
+
+def _keystone(url: str) -> str:
+    return url.rstrip("/").removesuffix("/v3")
+
+
+def _why_untrusted(cluster: CephCluster, cloud: Cloud) -> str:
+    if cloud.has_endpoint_overrides:
+        return "it overrides an endpoint of the catalog; remove the ..._endpoint_override"
+    if not cloud.connection.session.verify:
+        return "it disables the verification of TLS certificates; remove `verify` and `insecure`"
+    if not cluster.allow_http and not all(url.startswith("https://") for url in (cloud.auth_url, cloud.cinder.url)):
+        return f"Keystone or Cinder is reached without TLS, and Ceph cluster {cluster.name} does not set allowHTTP"
+    if CACERT in cloud.secret.data:
+        trusted = cluster.directory / CACERT
+        if not trusted.exists() or _bare(read_text(trusted).encode()) != _bare(cloud.secret.data[CACERT]):
+            return f"its cacert differs from the cacert in the Secret of Ceph cluster {cluster.name}"
+    return ""
+
+
+def _bare(pem: bytes) -> bytes:
+    return re.sub(rb"[^!-~]", b"", pem)
+
+
+def _refused(why: str) -> Unsupported:
+    return Unsupported(f"{why} (see the chart's value ceph.clusters in docs/ceph.md)", reason=CEPH_NOT_ALLOWED)

@@ -1,0 +1,49 @@
+"""What a job needs to reach a Cinder volume in Ceph."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass, field
+
+from cinderbank.facts import SnapshotId, VolumeId
+
+CEPH_NOT_ALLOWED = "CephNotAllowed"
+"""The administrator has not configured Ceph for this namespace, cloud or direction."""
+CEPH_UNUSABLE = "CephUnusable"
+"""The libraries, the key or the image do not allow the transfer."""
+CEPH_UNAVAILABLE = "CephUnavailable"
+"""Ceph has not answered in time, or has reported an I/O error."""
+CHANGE_MISSED = "ChangeMissed"
+"""The data of an object has changed although its stamp has not."""
+
+
+@dataclass(frozen=True, slots=True)
+class CephAccess:
+    """One Ceph cluster, and one key for it."""
+
+    name: str
+    """For messages."""
+    conf: str = field(repr=False)
+    """The text of ceph.conf."""
+    client: str
+    """For example client.cinderbank."""
+    key: str = field(repr=False)
+    pools: tuple[str, ...]
+    """The pools in which Cinder keeps volumes."""
+
+
+CephKeys = Callable[[bool], tuple[CephAccess, ...]]
+"""Returns the clusters that may have the volumes of one project, with keys that can write if the argument is true.
+Raises CinderbankError if there is none, or if the answers of the project's Cinder must not be trusted."""
+
+
+@dataclass(frozen=True, slots=True)
+class RbdVolume:
+    """A volume or its snapshot. Both ids MUST come from Cinder's answer in this reconciliation, never from a status."""
+
+    volume_id: VolumeId
+    size_bytes: int
+    clusters: tuple[CephAccess, ...]
+    snapshot_id: SnapshotId | None = None
+    reads_everything: bool = False
+    """True if a backup must not rely on stamps."""

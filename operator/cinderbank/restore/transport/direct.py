@@ -1,0 +1,89 @@
+"""The steps and rules of the transports whose job writes the new volume itself: Ceph and Device."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field, replace
+
+from cinderbank.errors import CinderbankError
+from cinderbank.facts import Device, JobAbsent, LostRanges, TransferSucceeded, VolumeFacts, VolumeId
+from cinderbank.ports.ceph import RbdVolume
+from cinderbank.restore.drill import StartComparison, believed
+from cinderbank.restore.image_properties import CINDERS_OWN
+from cinderbank.restore.steps import (
+    CreateVolume,
+    RestoreMemory,
+    RestoreObserved,
+    StartTransfer,
+    is_about_metadata,
+    require_backup,
+)
+from cinderbank.runs import intents
+from cinderbank.runs.intents import UNFINISHED
+from cinderbank.runs.steps import CancelTransfer, Effect, Step, TickContext
+
+
+@dataclass(frozen=True, slots=True)
+class ProveVolume(Step):
+    """Remember that this volume contains the backup's data, except for the ranges in `lost`."""
+
+    volume_id: VolumeId
+    lost: LostRanges | None
+
+    def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
+        memory = intents.begun(memory, intents.WRITTEN, o.now, creates=False)
+        return replace(intents.answered(memory, intents.WRITTEN, self.volume_id), lost=self.lost)
+
+
+@dataclass(frozen=True, slots=True)
+class FinishVolume(Effect):
+    """Give the volume its name and its metadata, without UNFINISHED."""
+
+    volume_id: VolumeId
+    wanted: CreateVolume
+    own: Mapping[str, str] = field(default_factory=dict)
+    """The metadata that it has, and keeps."""
+
+    def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
+        name, metadata = self.wanted.name, self.wanted.metadata
+        try:
+            context.cinder.update_volume(self.volume_id, name=name, metadata={**metadata, **self.own})
+        except CinderbankError as error:
+            if not is_about_metadata(error):
+                raise
+            context.cinder.update_volume(
+                self.volume_id, name=name, metadata={**intents.only_tags(metadata), **self.own}
+            )
+        return memory
+
+
+def finish_volume(volume: VolumeFacts, wanted: CreateVolume) -> FinishVolume:
+    """What the volume has got since it was created stays: a storage driver may find its LUN by that."""
+    own = {key: value for key, value in volume.metadata.items() if key != UNFINISHED and key not in CINDERS_OWN}
+    return FinishVolume(volume.id, wanted, own)
+
+
+def job_step(
+    o: RestoreObserved,
+    volume: VolumeFacts,
+    step: str,
+    target_of: Callable[[RestoreObserved, VolumeFacts], Device | RbdVolume | Step],
+    check_job: Callable[[RestoreObserved], Step | None],
+) -> Step:
+    """Start the Job that writes (TRANSFER) or compares (COMPARE) the volume, wait for it, and take its result."""
+    job, compares = o.transfer, step == intents.COMPARE
+    if isinstance(job, JobAbsent):
+        target = target_of(o, volume)
+        if isinstance(target, Step):
+            return target
+        return StartComparison(target) if compares else StartTransfer(target, o.request.salvage)
+    if not intents.is_for(o.memory, step, volume.id):
+        return CancelTransfer()  # it works on another volume
+    if not isinstance(job, TransferSucceeded):
+        return check_job(o) or CancelTransfer()
+    if job.compared != compares:
+        return CancelTransfer()
+    if compares:
+        return believed(o, job)
+    require_backup(o, job)
+    return ProveVolume(volume.id, job.lost)

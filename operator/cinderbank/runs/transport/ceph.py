@@ -1,0 +1,90 @@
+"""Chooses the Ceph transport, and gives it up.
+
+Only the job connects to Ceph. If it cannot use the image, `Memory.no_ceph` says why, and the transport is chosen again:
+Auto continues with Device or Glance, and Ceph fails. The keys are requested again before each job, because others may
+have written the status that says Ceph.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+
+from cinderbank.errors import CinderbankError, ResourceFailed, Retryable, Unsupported
+from cinderbank.facts import JobFailed, Warned
+from cinderbank.ports.ceph import CEPH_NOT_ALLOWED, CEPH_UNAVAILABLE, CEPH_UNUSABLE
+from cinderbank.runs import intents
+from cinderbank.runs.rules import L, transfer_step
+from cinderbank.runs.state import M, Observed, Transport, TransportChoice
+from cinderbank.runs.steps import Effect, Step, TickContext
+
+ENCRYPTED = "the Ceph transport is not used for volumes that Cinder encrypts"
+_NOT_CONFIGURED = Warned(CEPH_NOT_ALLOWED, "no Ceph cluster is configured (docs/ceph.md)")
+_MAY_BE_LIBRBD = frozenset({"NoProgress", "OutOfMemory", "TransferDied"})
+"""If the last attempt has failed like this, another transport may still succeed."""
+
+
+def with_keys(seen: L, context: TickContext, obstacle: str, *, writes: bool) -> L:
+    """Adds the keys, or why there are none. `obstacle` says why Ceph does not suit this backup or restore, if so."""
+    memory = seen.memory
+    is_wanted = seen.request.transport in (Transport.AUTO, Transport.CEPH) and memory.transport in (
+        None,
+        Transport.CEPH,
+    )
+    if not is_wanted or memory.no_ceph or context.ceph is None:
+        return seen
+    try:
+        clusters = context.ceph(writes)
+        if obstacle:
+            raise Unsupported(obstacle, reason=CEPH_UNUSABLE)
+    except Retryable:
+        raise
+    except CinderbankError as error:
+        return replace(seen, memory=replace(memory, no_ceph=Warned(error.reason, error.message)))
+    return replace(seen, ceph=clusters)
+
+
+def ceph_choice(o: Observed) -> TransportChoice | None:
+    """Ceph if there are keys, else None. Raises Unsupported if it was requested and cannot be used."""
+    is_requested = o.request.transport is Transport.CEPH
+    if o.ceph:
+        reason = "Requested" if is_requested else "CephConfigured"
+        return TransportChoice(Transport.CEPH, reason, "the job accesses the data directly in Ceph")
+    if not is_requested:
+        return None
+    why = o.memory.no_ceph or _NOT_CONFIGURED
+    message = f"spec.transport is Ceph: {why.message}. Or create a new object with transport Auto"
+    raise Unsupported(message, reason=why.reason)
+
+
+@dataclass(frozen=True, slots=True)
+class GiveUpCeph(Effect):
+    """End the job, and remember why Ceph is not used, so that the transport is chosen again. This is not a failure."""
+
+    why: Warned
+
+    def perform(self, o: Observed, context: TickContext, memory: M) -> M:
+        context.transfers.forget()
+        context.records.event(self.why.reason, self.why.message, warning=True)
+        for step in (intents.TRANSFER, intents.TRANSFER_ERRORS, intents.COMPARE, intents.WRITTEN):
+            memory = intents.drop(memory, step)
+        memory = intents.tries_reset(memory, intents.VOLUME)
+        return replace(memory, transport=None, transport_reason="", no_ceph=self.why, furthest_bytes=None)
+
+
+def without_keys(o: Observed) -> GiveUpCeph | None:
+    return None if o.ceph else GiveUpCeph(o.memory.no_ceph or _NOT_CONFIGURED)
+
+
+def after_job(o: Observed) -> Step | None:
+    """As `transfer_step`, but Auto takes the next transport instead of waiting for Ceph or failing because of it."""
+    job = o.transfer
+    if o.request.transport is Transport.CEPH:
+        return transfer_step(o)
+    if isinstance(job, JobFailed) and job.reason in (CEPH_UNUSABLE, CEPH_UNAVAILABLE):
+        return GiveUpCeph(Warned(job.reason, job.message))
+    try:
+        return transfer_step(o)
+    except ResourceFailed as error:
+        if error.reason not in _MAY_BE_LIBRBD:
+            raise
+        return GiveUpCeph(Warned(error.reason, error.message))

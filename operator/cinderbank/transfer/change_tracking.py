@@ -1,0 +1,76 @@
+"""Decides by their stamps which chunks a backup reads, and verifies a rotating part of those that it could skip.
+
+Stamps replace only the reading. The pipeline still reads an unchanged chunk whose stored form must not be reused.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from functools import partial
+
+import numpy as np
+
+from cinderbank.bank.data.stamps import HOLE
+from cinderbank.bank.format.chunk import Envelope, EnvelopeKeys
+from cinderbank.bank.format.index import Geometry
+from cinderbank.bank.format.manifest import StampsRef
+from cinderbank.bank.store.interface import Buffer
+from cinderbank.errors import DataCorrupt
+from cinderbank.facts import BackupId
+from cinderbank.ports.ceph import CHANGE_MISSED
+from cinderbank.transfer.image_reader import Holes
+from cinderbank.transfer.pipeline import Attempt, Unread
+
+VERIFIED_WITHIN_BACKUPS = 30
+
+
+class ChangeTracker:
+    """Serves one attempt. `read` returns the chunk with a number, and is called from several threads."""
+
+    def __init__(
+        self,
+        attempt: Attempt,
+        geometry: Geometry,
+        keys: EnvelopeKeys | None,
+        read: Callable[[int], Buffer],
+        *,
+        reads_everything: bool,
+    ) -> None:
+        self._attempt, self._geometry, self._read, self._reads_everything = attempt, geometry, read, reads_everything
+        self._digest = Envelope(keys).digest
+        self._sequence = 0
+        self._earlier: tuple[BackupId, ...] = ()
+        if attempt.base and (stamps := attempt.base.manifest.stamps) and not reads_everything:
+            self._sequence = stamps.sequence + 1
+            self._earlier = (*stamps.earlier, attempt.base.backup_id)[-VERIFIED_WITHIN_BACKUPS:]
+
+    def store(self, stamps: Iterable[bytes]) -> StampsRef:
+        """Store all chunks and their stamps. Raises DataCorrupt (ChangeMissed) if a stamp proves to be wrong."""
+        self._attempt.store(self._pieces(stamps))
+        return StampsRef(tuple(self._attempt.stamps.parts), self._sequence, self._earlier)
+
+    def _pieces(self, stamps: Iterable[bytes]) -> Iterator[Unread | Holes]:
+        previous = self._attempt.stamps_of_base()
+        for index, stamp in enumerate(stamps):
+            self._attempt.stamps.add(stamp)
+            old_stamp, entry = next(previous, (None, None))
+            length, read = self._geometry.chunk_length(index), partial(self._read, index)
+            data = entry if stamp == old_stamp and entry and not entry.is_hole else None
+            if self._reads_everything or stamp not in (HOLE, old_stamp):
+                yield Unread(index, length, 0, None, read)
+            elif (index - self._sequence) % VERIFIED_WITHIN_BACKUPS == 0:
+                yield Unread(index, length, 0, None, partial(self._verified, index, data.hash if data else None))
+            elif data is None:
+                yield Holes(index, 1)
+            else:
+                yield Unread(index, length, data.allocation, data.hash, partial(self._verified, index, data.hash))
+
+    def _verified(self, index: int, expected: bytes | None) -> Buffer:
+        """Read a chunk that should have this hash, or only zeros."""
+        plain = self._read(index)
+        if self._digest(plain) == expected if expected else not np.frombuffer(plain, np.uint8).max():
+            return plain
+        message = f"the data at byte {index * self._geometry.chunk_bytes} has changed although Ceph reports no change"
+        if earlier := self._earlier:
+            message += f"; the backups of this volume from {earlier[0]} to {earlier[-1]} may contain outdated data"
+        raise DataCorrupt(message, reason=CHANGE_MISSED)

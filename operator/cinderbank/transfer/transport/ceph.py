@@ -1,0 +1,126 @@
+"""Reads a snapshot from Ceph, and writes or compares a new volume there, through librbd."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from functools import partial
+
+from cinderbank.bank.data.reader import BackupReader
+from cinderbank.bank.format.index import Geometry
+from cinderbank.bank.format.manifest import Manifest, SourceHash
+from cinderbank.bank.metadata.keyring import BackupKeys
+from cinderbank.bank.store.interface import Buffer
+from cinderbank.ceph.image import Image, open_image
+from cinderbank.ceph.object_versions import chunk_stamps
+from cinderbank.errors import DataCorrupt, Unsupported
+from cinderbank.facts import ENCRYPTION_TAG, LostRanges
+from cinderbank.ports.bank import BackupDescription
+from cinderbank.ports.ceph import CEPH_UNUSABLE, RbdVolume
+from cinderbank.ports.jobs import CompareTransfer, RestoreTransfer
+from cinderbank.transfer.change_tracking import ChangeTracker
+from cinderbank.transfer.content_format import LOOKED_AT_BYTES, content_format
+from cinderbank.transfer.pipeline import Unread
+from cinderbank.transfer.progress import ProgressMeter
+from cinderbank.transfer.transport.device import device_limits
+from cinderbank.transfer.transport.disk import compare_disk, part_ranges, write_disk
+from cinderbank.transfer.transport.interface import BeginAttempt, JobTransport
+
+_RESTORING = "cinderbank.restoring"
+"""RBD metadata of an image that was empty when a restore began to write it. Tenants cannot set it."""
+_WATCHER_SECONDS = 45
+"""Ceph forgets the client of an attempt that was killed after 30 seconds (osd_client_watch_timeout)."""
+
+
+@dataclass(frozen=True, slots=True)
+class CephTransport(JobTransport):
+    escrows_key = False
+    volume: RbdVolume
+    sleep: Callable[[float], None] = time.sleep
+
+    def is_rounded_size(self, disk_bytes: int) -> bool:
+        return False
+
+    def back_up(
+        self, about: BackupDescription, geometry: Geometry, keys: BackupKeys | None, begin: BeginAttempt
+    ) -> Manifest:
+        volume, stamps = self.volume, None
+        if volume.snapshot_id is None or (about.volume_id, geometry.size_bytes) != (
+            volume.volume_id,
+            volume.size_bytes,
+        ):
+            raise Unsupported(f"the snapshot is not that of volume {about.volume_id}", reason=CEPH_UNUSABLE)
+        with open_image(volume) as image:
+            disk, limits = _RbdDisk(image, geometry.chunk_bytes), device_limits(geometry.chunk_bytes)
+            attempt = begin(replace(about, encryption=None), (volume.snapshot_id, None, None), geometry, limits)
+
+            def read(index: int) -> Buffer:
+                attempt.meter.add_read(geometry.chunk_length(index))
+                return disk.read(index, geometry.chunk_length(index))
+
+            attempt.meter.add_read(0)
+            looks_like = content_format(bytes(image.read(0, min(LOOKED_AT_BYTES, image.size_bytes))))
+            try:
+                if image.layout.is_standard:
+                    tracker = ChangeTracker(attempt, geometry, keys, read, reads_everything=volume.reads_everything)
+                    stamps = tracker.store(chunk_stamps(image, geometry))
+                else:
+                    chunks = range(geometry.chunk_count)
+                    attempt.store(Unread(at, geometry.chunk_length(at), 0, None, partial(read, at)) for at in chunks)
+            except DataCorrupt:
+                image.require_unchanged()  # a deleted snapshot is no fault of the stamps
+                raise
+            image.require_unchanged()
+        return attempt.finish(SourceHash(), None, None, looks_like, stamps)
+
+    def restore(self, transfer: RestoreTransfer, reader: BackupReader, meter: ProgressMeter) -> LostRanges | None:
+        manifest, marker = reader.manifest, f"{self.volume.volume_id} {transfer.backup_id}"
+        if manifest.escrow is not None or ENCRYPTION_TAG in manifest.description.tags:
+            raise Unsupported("the backup is of a volume that Cinder encrypts", reason=CEPH_UNUSABLE)
+        if self.volume.size_bytes < reader.geometry.size_bytes:
+            raise Unsupported(f"volume {self.volume.volume_id} is smaller than the backup", reason=CEPH_UNUSABLE)
+        with open_image(self.volume, writes=True) as image:
+            self._wait_until_unused(image)
+            image.lock()
+            disk, resumes = _RbdDisk(image, reader.geometry.chunk_bytes), image.metadata(_RESTORING) == marker
+            if not resumes and image.has_data():
+                if transfer.attempt > 1 and compare_disk(reader, disk, meter) is None:
+                    return None  # an earlier attempt has finished, and its result was lost
+                raise Unsupported(f"{image.name} is not empty, so it is not written", reason=CEPH_UNUSABLE)
+            image.set_metadata(_RESTORING, marker)
+            lost = write_disk(reader, disk, image.size_bytes, meter, salvage=transfer.salvage, resumes=resumes)
+            # From now on, not even the delayed job of an earlier attempt writes to the image.
+            image.set_metadata(_RESTORING, None)
+        return lost
+
+    def _wait_until_unused(self, image: Image) -> None:
+        for _ in range(_WATCHER_SECONDS):
+            if not image.has_other_clients():
+                return
+            self.sleep(1)
+        raise Unsupported(f"another client has {image.name} open, so it is not written", reason=CEPH_UNUSABLE)
+
+    def compare(self, transfer: CompareTransfer, reader: BackupReader, meter: ProgressMeter) -> LostRanges | None:
+        with open_image(self.volume) as image:
+            return compare_disk(reader, _RbdDisk(image, reader.geometry.chunk_bytes), meter)
+
+
+@dataclass(frozen=True, slots=True)
+class _RbdDisk:
+    """An image as a `Disk`."""
+
+    starts_as_zeros = True
+    image: Image
+    chunk_bytes: int
+
+    def read(self, index: int, length: int | None = None) -> memoryview:
+        return self.image.read(index * self.chunk_bytes, length or self.chunk_bytes)
+
+    def write(self, index: int, plain: Buffer, parts: int) -> None:
+        padded = memoryview(plain if len(plain) == self.chunk_bytes else bytes(plain).ljust(self.chunk_bytes, b"\0"))
+        for first, end in part_ranges(parts, self.chunk_bytes):
+            self.image.write(index * self.chunk_bytes + first, padded[first:end])
+
+    def flush(self) -> None:
+        self.image.flush()

@@ -1,0 +1,137 @@
+"""Writes a backup to a block device or an RBD image, and compares either with a backup."""
+
+from __future__ import annotations
+
+import re
+import threading
+from collections import deque
+from collections.abc import Callable, Iterable, Iterator
+from concurrent.futures import Future
+from typing import Protocol
+
+import numpy as np
+
+from cinderbank.bank.data.reader import BackupReader
+from cinderbank.bank.format.index import ALLOCATION_BITS, Entry, allocation_map
+from cinderbank.bank.store.interface import Buffer
+from cinderbank.bank.store.parallel import MOST_WAITING
+from cinderbank.errors import DataCorrupt
+from cinderbank.facts import LostRanges
+from cinderbank.transfer.image_writer import RangeCollector
+from cinderbank.transfer.pipeline import limits_for
+from cinderbank.transfer.progress import ProgressMeter
+
+ALL_ALLOCATED = (1 << ALLOCATION_BITS) - 1
+
+
+class Disk(Protocol):
+    """An open volume, accessed by chunks from several threads."""
+
+    @property
+    def starts_as_zeros(self) -> bool:
+        """True if all that no attempt of this restore has written reads as zeros."""
+
+    def read(self, index: int, length: int | None = None) -> memoryview:
+        """Return the first `length` bytes of a chunk, or all."""
+
+    def write(self, index: int, plain: Buffer, parts: int) -> None:
+        """Write the `part_ranges` of a chunk. `plain` is continued by zeros."""
+
+    def flush(self) -> None: ...
+
+
+def part_ranges(parts: int, chunk_bytes: int) -> Iterator[tuple[int, int]]:
+    """Yield start and end of each run of those 1/64 parts of a chunk whose bit is set."""
+    part_bytes = chunk_bytes // ALLOCATION_BITS
+    for run in re.finditer("1+", f"{parts:b}"[::-1]):
+        yield run.start() * part_bytes, run.end() * part_bytes
+
+
+def write_disk(
+    reader: BackupReader, disk: Disk, size_bytes: int, meter: ProgressMeter, *, salvage: bool, resumes: bool
+) -> LostRanges | None:
+    """Write the backup, and zeros behind it up to the end of the volume; then flush. Idempotent.
+
+    With `resumes`, a chunk that the disk has already is not fetched. With `salvage`, lost data becomes zeros, and its
+    ranges are returned. Raises what the disk and the reader raise.
+    """
+    geometry, digest = reader.geometry, reader.envelope().digest
+    # Each access takes a buffer, and many chunks may arrive at once.
+    turns = threading.Semaphore(limits_for(geometry.chunk_bytes).in_flight)
+
+    def write(index: int, entry: Entry | None) -> bool:
+        """Returns true if the chunk is lost."""
+        plain: Buffer = b""
+        parts, is_lost = 0 if entry is None else entry.allocation, entry is None
+        if disk.starts_as_zeros and (index >= geometry.chunk_count or (entry is not None and entry.is_hole)):
+            return False
+        if resumes or not (disk.starts_as_zeros or parts == ALL_ALLOCATED):
+            found = disk.read(index)
+            if resumes and entry is not None and not entry.is_hole and digest(found) == entry.hash:
+                return False
+            parts |= allocation_map(found)
+            del found
+        if entry is not None and not entry.is_hole:
+            try:
+                plain = reader.read_chunk(entry)
+            except DataCorrupt:
+                if not salvage:
+                    raise
+                is_lost = True
+        if parts:
+            with turns:
+                disk.write(index, plain, parts)
+        return is_lost
+
+    lost = _each_chunk(write, reader.entries_left() if salvage else reader.entries(), reader, meter)
+    behind = range(geometry.chunk_count, -(-size_bytes // geometry.chunk_bytes))
+    for _ in _in_order(write, ((index, None) for index in behind), reader):
+        meter.add(geometry.chunk_bytes, zero=geometry.chunk_bytes)
+    disk.flush()
+    return lost
+
+
+def compare_disk(reader: BackupReader, disk: Disk, meter: ProgressMeter) -> LostRanges | None:
+    """Return the chunks of the disk that differ from the backup's index. Raises what the disk and the reader raise."""
+    geometry, digest = reader.geometry, reader.envelope().digest
+
+    def differs(index: int, entry: Entry | None) -> bool:
+        found = disk.read(index, geometry.chunk_length(index))
+        return (
+            bool(np.frombuffer(found, np.uint8).max())
+            if entry is None or entry.is_hole
+            else digest(found) != entry.hash
+        )
+
+    return _each_chunk(differs, reader.entries(), reader, meter)
+
+
+Work = Callable[[int, Entry | None], bool]
+
+
+def _each_chunk(
+    work: Work, entries: Iterable[Entry | None], reader: BackupReader, meter: ProgressMeter
+) -> LostRanges | None:
+    """Return the ranges of the chunks for which `work` is true."""
+    ranges = RangeCollector()
+    for index, (entry, is_marked) in enumerate(_in_order(work, enumerate(entries), reader)):
+        length = reader.geometry.chunk_length(index)
+        meter.add(length, zero=length if entry is None or entry.is_hole else 0)
+        ranges.add(length, is_marked)
+    return ranges.lost()
+
+
+def _in_order(
+    work: Work, chunks: Iterable[tuple[int, Entry | None]], reader: BackupReader
+) -> Iterator[tuple[Entry | None, bool]]:
+    """Work on several chunks at once, and yield the results in order. No thread runs any more when it raises."""
+    chunk_bytes, waiting = reader.geometry.chunk_bytes, deque[tuple[Entry | None, Future[bool]]]()
+    least = limits_for(chunk_bytes).in_flight
+    with reader.flight(least, reserved_bytes=least * chunk_bytes) as flight:
+        for index, entry in chunks:
+            waiting.append((entry, flight.submit(work, index, entry)))
+            # One slow chunk does not stop the others, but one that has failed does.
+            while waiting and (flight.has_failed or waiting[0][1].done() or len(waiting) > MOST_WAITING):
+                oldest, result = waiting.popleft()
+                yield oldest, result.result()
+        yield from ((entry, result.result()) for entry, result in waiting)
