@@ -1,8 +1,9 @@
-"""Starts a small Ceph cluster, for volumes on RBD and for the S3 server radosgw."""
+"""Starts a small Ceph cluster with cephx, for volumes on RBD and for the S3 server radosgw."""
 
 from __future__ import annotations
 
 import json
+import re
 import shutil
 import uuid
 from pathlib import Path
@@ -18,7 +19,8 @@ from tests.rig.service import Service, ServiceFailed
 if TYPE_CHECKING:
     from tests.rig.rig import Rig
 
-OSD_BYTES = 40 * 1024**3
+OSD_BYTES = 64 * 1024**3
+"""Enough for the benchmarks. The file is sparse, but does not shrink when data is deleted."""
 RADOSGW = "ceph-radosgw"
 RADOSGW_USER = "bank"
 
@@ -41,6 +43,21 @@ def pool(site: str) -> str:
     return f"volumes-{site}"
 
 
+def image_pool(site: str) -> str:
+    """Glance's pool, which `images_on_ceph` creates."""
+    return f"images-{site}"
+
+
+def client_files(rig: Rig, site: str) -> dict[str, str]:
+    """The Secret of the Ceph transport for the site with this letter. Its keys have the least capabilities."""
+    reads = ", ".join(f"profile rbd-read-only pool={name}" for name in (pool(site), image_pool(site)))
+    return {
+        "ceph.conf": f"[global]\nmon_host = {_monitor_addresses(rig)}\n",
+        "read.keyring": _keyring(rig, f"client.cinderbank-read-{site}", "profile rbd", reads),
+        "write.keyring": _keyring(rig, f"client.cinderbank-write-{site}", "profile rbd", f"profile rbd pool={pool(site)}"),
+    }
+
+
 def services(rig: Rig) -> list[Service]:
     if not wanted(rig):
         return []
@@ -58,6 +75,8 @@ def ceph(rig: Rig, *words: object) -> str:
 def before_start(rig: Rig) -> None:
     if not wanted(rig):
         return
+    if (folder(rig) / "mon.made").exists() and not _admin_keyring(rig).exists():
+        raise ServiceFailed("this rig's Ceph was created without cephx; run `make down` first")
     for name in ("run", "log", "rgw"):
         (folder(rig) / name).mkdir(parents=True, exist_ok=True)
     render(
@@ -67,8 +86,8 @@ def before_start(rig: Rig) -> None:
         BIND_FIRST_PORT=rig.ports["ceph-osd-first"], BIND_LAST_PORT=rig.ports["ceph-osd-last"],
         RADOSGW_PORT=rig.ports["ceph-radosgw"],
     )  # fmt: skip
-    _fill_etc_ceph(rig)
     _make_monitor(rig)
+    _fill_etc_ceph(rig)
 
 
 def start(rig: Rig) -> None:
@@ -77,7 +96,7 @@ def start(rig: Rig) -> None:
         return
     rig.supervisor.start("ceph-mon")
     rig.wait_ready("ceph-mon")
-    _make_manager(rig)
+    _keep_daemon_keyring(rig, "mgr.a", folder(rig) / "mgr" / "keyring")
     rig.supervisor.start("ceph-mgr")
     _make_osd(rig)
     rig.supervisor.start("ceph-osd")
@@ -119,6 +138,7 @@ def start_radosgw(rig: Rig, access_key: str, secret_key: str) -> str:
     """Starts Ceph's S3 beside the rig's own and returns its address. Needs the part `ceph` up."""
     if not wanted(rig):
         raise ServiceFailed("no site of this rig has Ceph, so there is no radosgw")
+    _keep_daemon_keyring(rig, "client.rgw.a", folder(rig) / "client.rgw.a.keyring")
     rig.supervisor.add(_radosgw(rig))
     rig.supervisor.start(RADOSGW)
     rig.wait_ready(RADOSGW)
@@ -137,22 +157,36 @@ def add_radosgw_user(rig: Rig, name: str, access_key: str, secret_key: str) -> N
 
 
 def _fill_etc_ceph(rig: Rig) -> None:
-    """os-brick takes settings and keyring from /etc/ceph when an image is uploaded.
-
-    Without authentication any key does, but the file must be there.
-    """
+    """os-brick takes settings and keyring from /etc/ceph when it attaches a volume."""
     etc = namespace.etc_ceph(rig)
     etc.mkdir(parents=True, exist_ok=True)
     shutil.copy(settings(rig), etc / "ceph.conf")
-    keyring = etc / "ceph.client.admin.keyring"
-    if not keyring.exists():
-        _new_keyring(keyring, "client.admin")
+    shutil.copy(_admin_keyring(rig), etc / "ceph.client.admin.keyring")
 
 
-def _new_keyring(path: Path, name: str, *words: str) -> None:
-    aside = path.with_name(f"{path.name}.new")
-    run("ceph-authtool", "--create-keyring", aside, "--gen-key", "--name", name, *words)
+def _admin_keyring(rig: Rig) -> Path:
+    return folder(rig) / "client.admin.keyring"
+
+
+def _keyring(rig: Rig, name: str, mon: str, osd: str, *more: str) -> str:
+    """Creates a key with these capabilities unless it exists, and returns the text of its keyring."""
+    said = ceph(rig, "auth", "get-or-create", name, "mon", mon, "osd", osd, *more)
+    # Warnings of the command are in the same output.
+    [key] = re.findall(r"key = (\S+)", said)
+    return f"[{name}]\n\tkey = {key}\n"
+
+
+def _keep_daemon_keyring(rig: Rig, name: str, path: Path) -> None:
+    if path.exists():
+        return
+    path.parent.mkdir(exist_ok=True)
+    aside = path.with_name(f"{path.name}.{uuid.uuid4()}")  # several tests may start radosgw at once
+    aside.write_text(_keyring(rig, name, "allow *", "allow *", "mgr", "allow *"))
     aside.rename(path)
+
+
+def _monitor_addresses(rig: Rig) -> str:
+    return f"[v2:127.0.0.1:{rig.ports['ceph-mon-v2']},v1:127.0.0.1:{rig.ports['ceph-mon-v1']}]"
 
 
 def _kept_uuid(rig: Rig, name: str) -> str:
@@ -171,11 +205,14 @@ def _make_monitor(rig: Rig) -> None:
     shutil.rmtree(data, ignore_errors=True)
     data.mkdir()
     keyring = folder(rig) / "mon.keyring"
-    _new_keyring(keyring, "mon.", "--cap", "mon", "allow *")
-    addresses = "[v2:127.0.0.1:{},v1:127.0.0.1:{}]".format(rig.ports["ceph-mon-v2"], rig.ports["ceph-mon-v1"])
+    # os-brick pastes the administrator's keyring into a ceph.conf, so only the monitor's copy has the capabilities.
+    run("ceph-authtool", "--create-keyring", _admin_keyring(rig), "--gen-key", "--name", "client.admin")
+    capabilities = "".join(f'caps {kind} = "allow *"\n' for kind in ("mon", "osd", "mgr"))
+    keyring.write_text(_admin_keyring(rig).read_text() + capabilities)
+    run("ceph-authtool", keyring, "--gen-key", "--name", "mon.", "--cap", "mon", "allow *")
     monmap = folder(rig) / "monmap"
     run(
-        "monmaptool", "--create", "--clobber", "--addv", "a", addresses,
+        "monmaptool", "--create", "--clobber", "--addv", "a", _monitor_addresses(rig),
         "--fsid", _kept_uuid(rig, "fsid"), monmap,
     )  # fmt: skip
     run(
@@ -183,17 +220,6 @@ def _make_monitor(rig: Rig) -> None:
         "--monmap", monmap, "--keyring", keyring,
     )  # fmt: skip
     made.touch()
-
-
-def _make_manager(rig: Rig) -> None:
-    keyring = folder(rig) / "mgr" / "keyring"
-    if keyring.exists():
-        return
-    said = ceph(rig, "auth", "get-or-create", "mgr.a", "mon", "allow *", "osd", "allow *")
-    keyring.parent.mkdir(exist_ok=True)
-    aside = keyring.with_name("keyring.new")
-    aside.write_text(said)
-    aside.rename(keyring)
 
 
 def _make_osd(rig: Rig) -> None:
@@ -205,6 +231,7 @@ def _make_osd(rig: Rig) -> None:
     data.mkdir()
     osd_uuid = _kept_uuid(rig, "osd.uuid")
     ceph(rig, "osd", "new", osd_uuid, 0)  # the same id again is no error
+    _keep_daemon_keyring(rig, "osd.0", data / "keyring")
     run("ceph-osd", "--conf", settings(rig), "--id", 0, "--mkfs", "--osd-uuid", osd_uuid)
     made.touch()
 
