@@ -6,15 +6,31 @@ Each story is a list of steps, (verb, backup id), on a copy of the objects. Its 
 objects at the end.
 """
 
+import hashlib
 import pickle
 import sys
 from datetime import timedelta
 
+from cinderbank.bank.check import Checker, Level, Plan
 from cinderbank.bank.collect import CollectRules, collect
 from cinderbank.bank.crypto import KeyEncryptionKey
 from cinderbank.bank.reader import BackupReader
-from tests.fakes.backups import SITE, bank_on
+from tests.fakes.backups import BACKUP, SITE, bank_on
 from tests.fakes.object_store import MemoryStore
+
+
+def content(reader):
+    for entry in reader.entries():
+        yield bytes(reader.geometry.chunk_length(entry.index) if entry.is_hole else reader.read_chunk(entry))
+
+
+def check(bank):
+    """The outcome of each backup, and then all other findings."""
+    verdicts, flaws = [], []
+    has_flaws = hasattr(Checker, "on_flaw")  # since version 0.2.0
+    more = {"on_flaw": flaws.append} if has_flaws else {"new_run": lambda: BACKUP, "now": lambda: bank.store.now}
+    Checker(bank, Plan(Level.FULL), on_verdict=verdicts.append, **more).run()
+    return [each.outcome.name for each in verdicts] + [str(each) for each in flaws]
 
 
 def step(store, keys, verb, backup_id):
@@ -23,6 +39,10 @@ def step(store, keys, verb, backup_id):
     if verb == "restore":
         reader = BackupReader.open(store, SITE, backup_id, bank.keys)
         return f"{len(list(reader.entries()))} entries"
+    if verb == "read":
+        return hashlib.sha512(b"".join(content(BackupReader.open(store, SITE, backup_id, bank.keys)))).hexdigest()
+    if verb == "check":
+        return check(bank)
     if verb == "delete":
         return str(bank.delete(SITE, backup_id))
     store.now += timedelta(days=31)

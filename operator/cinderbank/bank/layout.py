@@ -166,7 +166,7 @@ def journal(site: str, backup_id: str, attempt: int, first_index: int) -> str:
 
 
 def backups_prefix(site: str, volume_id: str | None = None) -> str:
-    """The prefix of manifests and index parts, of all volumes or of one."""
+    """The prefix of manifests, index parts and stamps, of all volumes or of one."""
     return folder(site, "backups") + ("" if volume_id is None else f"{_volume(volume_id)}/")
 
 
@@ -285,6 +285,7 @@ _roll = _groups(rf"sites/({_SITE})/rolls/({_UUID})/({_ULID})")
 _attempt_prefix = _only(rf".*/({_ATTEMPT})/")
 _session_object = _groups(rf"({_ATTEMPT})/({_NUMBER})")
 _backup_object = _groups(rf"sites/({_SITE})/backups/({_UUID})/({_ULID})/(?:manifest|index/({_ATTEMPT})/({_NUMBER}))")
+_stamps = _groups(rf"sites/({_SITE})/backups/({_UUID})/({_ULID})/{_ATTEMPT}/{_NUMBER}")
 _own_object = _matcher(rf"manifest|(?:index/)?[0-9a-f]{{4}}/{_NUMBER}")
 
 is_chunk = _matcher(rf"sites/{_SITE}/chunks/{_ULID}/{_ATTEMPT}/{_NUMBER}")
@@ -318,6 +319,12 @@ def parse_seal(key: str) -> SealKey | None:
 def parse_roll(key: str) -> SealKey | None:
     """Return the backup whose deletion wrote this roll."""
     found = _roll(key)
+    return SealKey(found[0], found[2], found[1]) if found else None
+
+
+def parse_stamps(key: str) -> SealKey | None:
+    """Return the session that stored this part of its stamps."""
+    found = _stamps(key)
     return SealKey(found[0], found[2], found[1]) if found else None
 
 

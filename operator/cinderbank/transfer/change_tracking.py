@@ -56,7 +56,9 @@ class ChangeTracker:
             old_stamp, entry = next(previous, (None, None))
             length, read = self._geometry.chunk_length(index), partial(self._read, index)
             data = entry if stamp == old_stamp and entry and not entry.is_hole else None
-            if self._reads_everything or stamp not in (HOLE, old_stamp):
+            # Where the base has found data in a supposed hole, no stamp would ever show a change.
+            is_false_hole = stamp == HOLE and data is not None
+            if self._reads_everything or is_false_hole or stamp not in (HOLE, old_stamp):
                 yield Unread(index, length, 0, None, read)
             elif (index - self._sequence) % VERIFIED_WITHIN_BACKUPS == 0:
                 yield Unread(index, length, 0, None, partial(self._verified, index, data.hash if data else None))

@@ -1,6 +1,7 @@
 """The real earlier releases meet a bank with patches: they refuse what they do not know, and delete nothing needed.
-Those that know patches restore and delete what today's code has written."""
+Those that know patches restore and delete what today's code has written. Stamps disturb none of them."""
 
+import hashlib
 import os
 import pickle
 import subprocess
@@ -10,6 +11,8 @@ import pytest
 
 from cinderbank.bank.data.reader import BackupReader
 from tests.fakes.backups import SITE
+from tests.fakes.stamped_volume import stamp_keys
+from tests.golden import make_stamps
 from tests.golden.make_patches import make
 from tests.stage.releases import RELEASES, unpack
 from tests.unit.bank.test_upgrade import GOLDEN, Golden, numbered
@@ -78,3 +81,23 @@ def test_one_that_knows_patches_works_in_a_bank_that_today_s_code_has_written(co
         for each in gone:
             del golden.backups[SITE, numbered(each)]
         assert golden.contents() == golden.backups, gone
+
+
+@pytest.mark.parametrize("commit", RELEASES)
+@pytest.mark.parametrize("name", ["patches/plain", "patches/encrypted"], ids=["plain", "encrypted"])
+def test_it_restores_checks_and_deletes_backups_with_stamps(commit, name, tmp_path):
+    golden = Golden(name)
+    volume = make_stamps.make(is_encrypted=bool(golden.key_files), has_patches=commit in RELEASES[2:])
+    golden.store.objects, stamps = volume.store.objects, stamp_keys(volume.store)
+    deletions, collections = [(), (0,), (1,), (2,), (0, 1, 2)], [("collect", None)] * 3
+    stories = [[*(("delete", numbered(each)) for each in gone), *collections, ("check", None)] for gone in deletions]
+    reads = [("read", numbered(each)) for each in volume.contents]
+    (outcomes, _), *results = played(unpack(commit, tmp_path), golden, [reads, *stories])
+    assert outcomes == [hashlib.sha512(each).hexdigest() for each in volume.contents.values()]
+    for gone, (outcomes, objects) in zip(deletions, results, strict=True):
+        kept = sorted(volume.contents.keys() - gone)
+        assert outcomes == ["True"] * len(gone) + ["collected"] * 3 + [["OK"] * len(kept)]
+        volume.store.objects = objects
+        assert [volume.read(each) for each in kept] == [volume.contents[each] for each in kept]
+        assert stamp_keys(volume.store) == [key for key in stamps if any(numbered(each) in key for each in kept)]
+        assert kept or not [key for key in objects if f"{SITE}/backups/" in key or "/chunks/" in key]

@@ -15,6 +15,7 @@ from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.catalog import listing
 from cinderbank.bank.metadata.keyring import read_key_file
 from tests.fakes.object_store import MemoryStore
+from tests.fakes.stamped_volume import StampedVolume
 from tests.fakes.volumes import Volume
 from tests.unit.bank.data.test_round_trip import read_all
 from tests.unit.bank.test_independent_reader import restore
@@ -23,7 +24,7 @@ from tests.unit.bank.test_upgrade import Golden
 GOLDEN = Path(__file__).parents[2] / "golden"
 BANKS = [
     path.parent
-    for kind in ("format-*/*", "patches/*", "locks/*", "*/*patches", "*/locks")
+    for kind in ("format-*/*", "patches/*", "locks/*", "*/*patches", "*/locks", "stamps/*")
     for path in sorted(GOLDEN.glob(f"{kind}/expected.json"))
 ]
 
@@ -55,6 +56,7 @@ def test_all_are_there() -> None:
         "encrypted-patches",
         "patches",
         "locks",
+        "encrypted",
     ]
 
 
@@ -102,3 +104,11 @@ def test_the_claims_of_locks_are_read(name) -> None:
         "2027-01-16 11:19:49+00:00",
         "2027-01-26 11:19:49+00:00",
     ]
+
+
+def test_stored_stamps_spare_the_reading_of_unchanged_chunks() -> None:
+    golden = Golden("stamps/encrypted")
+    volume = StampedVolume(b"", golden.store, block_bytes=64, options={"keks": golden.bank().keys.keks})
+    volume.content = volume.read(2)
+    volume.write(0, b"changed")
+    assert volume.chunks_read_by(3) == [0, 3]

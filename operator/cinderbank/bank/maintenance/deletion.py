@@ -68,7 +68,7 @@ class Deletable:
     chunks: array[int] = field(default_factory=lambda: array("Q"))
     """attempt << 32 | index."""
     others: list[str] = field(default_factory=list)
-    """Keys of index parts and of the journal."""
+    """Keys of index parts, of stamps and of the journal."""
     postponed: bool = False
     """True when there are more, for the next run."""
 
@@ -188,8 +188,8 @@ class Planner:
             self.plan.chunks_to_delete += 1
 
     def _plan_others(self, key: SealKey, needs: ChunkReferences) -> None:
-        """Plan the journal, and index parts that the manifest does not name. Those of a deleted backup are deleted with
-        its manifest, at the very end."""
+        """Plan the journal, index parts that the manifest does not name, and the stamps of a session that never became a
+        backup. Index and stamps of a deleted backup are deleted with its manifest, at the very end."""
         others: list[tuple[str, int]] = []
         if key.backup_id not in needs.over:
             backup = needs.live.get(key.backup_id)
@@ -198,6 +198,8 @@ class Planner:
             for place in self._inventory.parts.get(key, ()):
                 if place not in named:
                     others += [(name, 0) for name in redundancy.both(layout.index_part(*key, *place))]
+            if backup is None:
+                others += [(name, 0) for name in self._inventory.stamps.get(key, ())]
         if self._inventory.journals is None or key.session in self._inventory.journals:
             prefix = layout.journal_prefix(*key.session)
             rows = self._store.list_keys(prefix)
@@ -269,7 +271,7 @@ class Sweeper:
         return True
 
     def delete_metadata(self, key: SealKey) -> bool:
-        """Delete seal, manifest and index parts of a deleted backup, after its own chunks. The tombstone is renewed
+        """Delete seal, manifest, index and stamps of a deleted backup, after its own chunks. The tombstone is renewed
         first. Returns False when the store refuses that, or one of the deletions."""
         rows = (
             row.key

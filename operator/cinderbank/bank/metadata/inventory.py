@@ -149,9 +149,9 @@ class Inventory:
     rolls: dict[Volume, dict[str, DeletionRecord]] = field(default_factory=dict)
     """Rolls by their keys."""
     sessions: set[SessionRef] = field(default_factory=set)
-    """Sessions with chunks, a journal, a manifest or index parts."""
+    """Sessions with chunks, a journal, a manifest, index parts or stamps."""
     parts: dict[SealKey, list[tuple[int, int]]] = field(default_factory=dict)
-    """Sessions with a manifest or index parts: attempt and number of each part, of either copy."""
+    """Sessions with a manifest, index parts or stamps: attempt and number of each index part, of either copy."""
     tombs: dict[SessionRef, datetime | None] = field(default_factory=dict)
     """Tombstones, with the time when the store received each."""
     seals: dict[SealKey, datetime | None] = field(default_factory=dict)
@@ -163,6 +163,8 @@ class Inventory:
     deleted them, and they may be backups whose seals were lost."""
     journals: set[SessionRef] | None = None
     """Sessions with a journal; None when journals were not listed."""
+    stamps: dict[SealKey, list[str]] = field(default_factory=dict)
+    """The keys of the stamps of each session."""
 
     def is_open(self, session: SessionRef) -> bool:
         return session in self.intents
@@ -288,9 +290,13 @@ def of_volume(store: ObjectStore, volume: Volume) -> Inventory:
 def _list_backup_objects(store: ObjectStore, prefix: str, found: Inventory) -> None:
     for row in redundancy.list_both(store, prefix):
         known = layout.parse_backup_object(layout.first(row.key))
-        if known is None:
+        backup = known.backup if known else layout.parse_stamps(row.key)
+        if backup is None:
             continue
-        found.sessions.add(known.backup.session)
-        parts = found.parts.setdefault(known.backup, [])
-        if known.part is not None and known.part not in parts:
+        # A session with nothing but stamps counts too: without its tombstone, a roll would take it for a lost backup.
+        found.sessions.add(backup.session)
+        parts = found.parts.setdefault(backup, [])
+        if known is None:
+            found.stamps.setdefault(backup, []).append(row.key)
+        elif known.part is not None and known.part not in parts:
             parts.append(known.part)

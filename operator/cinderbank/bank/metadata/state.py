@@ -405,8 +405,8 @@ def session_chunks(
 
 
 def sessions_of_volume(store: ObjectStore, site: str, volume_id: VolumeId) -> set[BackupId]:
-    """Return the sessions of a volume that have a manifest or an index part, in either copy. Sends two LISTs for 1000
-    sessions."""
+    """Return the sessions of a volume that have a manifest, an index part or stamps, in either copy. Sends two LISTs
+    for 1000 sessions."""
     places = redundancy.both(layout.backups_prefix(site, volume_id))
     return {session for place in places for session in sessions_below(store, place)}
 
@@ -428,7 +428,7 @@ def find_volume(store: ObjectStore, site: str, backup_id: str) -> VolumeId | Non
 
 
 def backup_objects(store: ObjectStore, site: str, backup_id: str) -> Iterator[tuple[str, VolumeId]]:
-    """Yield key and volume of each manifest and index part of a backup whose volume is not known. Slow: it sends two
+    """Yield key and volume of the manifest, index and stamps of a backup whose volume is not known. Slow: it sends two
     LISTs for each volume of the site."""
     for place in redundancy.both(layout.backups_prefix(site)):
         for volume in store.list_keys(place, delimiter="/"):

@@ -49,7 +49,8 @@ def _told(store: ObjectStore, site: str, backup_id: BackupId) -> Iterator[tuple[
         if (key := layout.parse_seal(layout.first(row.key))) is not None:
             yield "a seal", key.volume_id
     for name, volume_id in state.backup_objects(store, site, backup_id):
-        yield "a manifest" if name.endswith("/manifest") else "an index", volume_id
+        word = "stamps" if layout.parse_stamps(name) else "a manifest" if name.endswith("/manifest") else "an index"
+        yield word, volume_id
     for word, read in (("tomb", state.read_tomb), ("intent", state.read_intent)):
         try:
             mark = read(store, site, backup_id)
