@@ -51,7 +51,7 @@ SIDE_BY_SIDE = {
     "boot": pytest("tests/e2e/test_boot.py", "tests/e2e/test_ui_files.py"),
     "shell": pytest("tests/e2e/test_without_kubernetes.py"),
     "ui": pytest("-s", "tests/e2e/test_ui.py"),
-    "quota": pytest("tests/crash/test_quota.py", "tests/e2e/test_quota.py"),
+    "quota": pytest("tests/crash/test_quota.py", "tests/crash/test_ceph.py", "tests/e2e/test_quota.py"),
     "installed": pytest("tests/e2e/test_installed.py"),
 }
 """They share the rig, each in a project of its own. The longest come first."""
@@ -66,6 +66,7 @@ ALONE = {
     "devices": pytest(
         "-s", "tests/e2e/test_pvc_lifecycle.py", "tests/e2e/test_policy_rollback.py", "tests/e2e/test_devices.py"
     ),
+    "ceph": pytest("-s", "tests/contract/ceph", "tests/e2e/test_ceph.py"),
     "rebuild": pytest("-s", "tests/e2e/test_rebuild.py"),
     "cloudnative-pg": pytest("-s", "tests/e2e/test_cloudnative_pg.py"),
     "failback": pytest("-s", "tests/e2e/test_failback.py"),

@@ -17,6 +17,7 @@ from typing import Any
 
 from tests.bench import (
     backups,
+    ceph,
     far,
     files,
     fleet,
@@ -49,6 +50,7 @@ RUN: dict[str, Callable[[Bench, Any], None]] = {
     "far": far.run,
     "fleet": fleet.run,
     "peers": peers.run,
+    "ceph": ceph.run,
     "path": path.run,
     "import": imports.run,
     "growth": growth.run,
@@ -90,7 +92,7 @@ def _run(options: Options, progress: Progress) -> list[str]:
             progress.say(f"part {name} begins")
             began = progress.seconds
             earlier = report.read(_target(options)).get(name)
-            bench = Bench(name, options, progress, save, earlier.measurements if earlier else ())
+            bench = Bench(name, options.of_part(name), progress, save, earlier.measurements if earlier else ())
             try:
                 RUN[name](bench, stage)
             except Exception:

@@ -22,6 +22,13 @@ from tests.rig.progress import Progress
 ERROR_CHARS = 500
 
 
+class OtherBytes(ValueError):
+    """A restored volume differs from its source."""
+
+    def __init__(self, tool: str) -> None:
+        super().__init__(f"{tool} restored other bytes: no time of it means anything")
+
+
 @dataclass(frozen=True, slots=True)
 class Done:
     """What an action can tell of itself, where the one who calls it could not see it."""
@@ -88,6 +95,10 @@ class Bench:
         )
         self._rows.append(row)
         self.say(f"{_named(about)}: {seconds:.1f} s, {row.mover_cpu_seconds} s CPU, {row.peak_mib} MiB")
+        if row.stages:
+            self.say(
+                "    " + ", ".join(f"{name} {value}" for name, value in (*row.stages.items(), *row.counts.items()))
+            )
         return True
 
     def count(self, counts: Mapping[str, int]) -> None:
@@ -97,6 +108,10 @@ class Bench:
     def keep(self, is_kept: Callable[[Measurement], bool]) -> None:
         """Takes over those of the measurements of this part's last run."""
         self._rows += filter(is_kept, self._earlier)
+
+    def drop(self, case: str) -> None:
+        """Forgets all measurements of this case."""
+        self._rows = [row for row in self._rows if row.case != case]
 
     def confirm(self, check: Callable[[], object]) -> None:
         """If the check raises, the last measurement has failed after all, and the part ends."""

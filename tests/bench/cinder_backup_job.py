@@ -67,9 +67,12 @@ class CinderBackupJob:
     def restored_volume(self) -> str:
         return self._restored[-1]
 
+    def delete_restored(self) -> None:
+        delete_volumes(self._cloud, self._restored)
+
     def end(self) -> None:
         """Newest first: Cinder keeps a backup that others build upon."""
-        delete_volumes(self._cloud, self._restored)
+        self.delete_restored()
         while self._backups:
             self._delete(self._backups.pop())
 

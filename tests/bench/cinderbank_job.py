@@ -7,9 +7,11 @@ import time
 from collections import Counter
 from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager, ExitStack, nullcontext, suppress
+from itertools import count
 from typing import Any
 
 from cinderbank.kube.jobs import JOB_FOLDER
+from tests.bench import names
 from tests.bench.bench import Done
 from tests.bench.cinder_backup_job import delete_volumes
 from tests.bench.cost import Watch
@@ -23,7 +25,7 @@ LIMIT_SECONDS = 1800
 
 
 class JobFailed(Exception):
-    """The custom resource did not complete."""
+    """The custom resource did not complete, or not with the transport that is measured."""
 
 
 class CinderbankJob:
@@ -47,7 +49,7 @@ class CinderbankJob:
         self._here = site.namespace(operator.settings["CINDERBANK_NAMESPACES"])
         self._prefix = ""
         self._volume_id = ""
-        self._backup_id = ""
+        self._numbers = count(1)
         self._backup_ids: list[str] = []
         self._restored: list[str] = []
 
@@ -79,16 +81,20 @@ class CinderbankJob:
         self._here.wait("bank", "main", is_ready, seconds=120)
 
     def full(self) -> Done:
-        done, status = self._run(backup("full", source={"volumeID": self._volume_id}, incremental="Full"))
-        self._backup_id = status["backupID"]
+        """The bank is empty. `incremental: Full` is not the default, and would make the Ceph transport read holes."""
+        done, status = self._run(backup("full", source={"volumeID": self._volume_id}))
+        self._backup_ids = [status["backupID"]]
         return done
 
     def incremental(self) -> Done:
-        return self._run(backup("incremental", source={"volumeID": self._volume_id}))[0]
+        done, status = self._run(backup(f"incremental-{next(self._numbers)}", source={"volumeID": self._volume_id}))
+        self._backup_ids.append(status["backupID"])
+        return done
 
-    def restore(self) -> Done:
-        """Of the full backup, into a new volume at the same site."""
-        done, status = self._run(restore("back", backup_id=self._backup_id, target={"name": "bench-back"}))
+    def restore(self, *, newest: bool = False) -> Done:
+        """Of the full backup or the newest one, into a new volume at the same site."""
+        name, backup_id = f"back-{next(self._numbers)}", self._backup_ids[-1 if newest else 0]
+        done, status = self._run(restore(name, backup_id=backup_id, target={"name": "bench-back"}))
         self._restored.append(status["volumeID"])
         return done
 
@@ -113,10 +119,13 @@ class CinderbankJob:
     def restored_volume(self) -> str:
         return self._restored[-1]
 
+    def delete_restored(self) -> None:
+        delete_volumes(self._site.cloud, self._restored)
+
     def end(self) -> None:
         """Remove what was made: objects, restored volumes, the bank's prefix."""
         with self._held:
-            delete_volumes(self._site.cloud, self._restored)
+            self.delete_restored()
             for kind in ("vrs", "vbk", "bank"):
                 self._here.run("delete", kind, "--all", "--wait=true", "--timeout=200s")
             bucket = Bucket(self._site.stage.environment)
@@ -139,29 +148,52 @@ class CinderbankJob:
         stages: dict[str, float] = {}
 
         def has_ended(found: Object) -> bool:
-            stages.setdefault(phase_of(found) or "Pending", time.monotonic() - began)
+            steps = (f"step {each['step']}" for each in found.get("status", {}).get("intents", ()))
+            for stage in (phase_of(found) or "Pending", *steps):
+                stages.setdefault(stage, time.monotonic() - began)
             return phase_of(found) in TERMINAL
 
         status = self._here.wait(kind, name, has_ended, seconds=LIMIT_SECONDS)["status"]
         if status["phase"] != "Completed":
             raise JobFailed(f"{kind} {name} is {status['phase']}: {status.get('outcome')}")
-        return Done(stages), status
+        return Done(stages, counts=counted(self.tool, [status])), status
 
     def _run_all(self, bodies: Sequence[Object]) -> tuple[Done, list[Object]]:
-        """Counts the transports, and returns the final statuses."""
+        """Also returns the final statuses. The stages say when the first and the last object entered each phase."""
         kind, wanted = bodies[0]["kind"], [body["metadata"]["name"] for body in bodies]
         completed: dict[str, Object] = {}
+        stages: dict[str, float] = {}
+        entered: set[tuple[str, str]] = set()
+        began = time.monotonic()
         self._here.apply(*({**body, "spec": {**body["spec"], "transport": self._transport}} for body in bodies))
         with self._here.watched(kind, f"--field-selector=metadata.namespace={self._here.name}") as states:
             while not all(name in completed for name in wanted):
                 found = states.get(timeout=LIMIT_SECONDS)
                 name, phase = found["metadata"]["name"], phase_of(found)
+                if (name, phase) not in entered:
+                    entered.add((name, phase))
+                    stages.setdefault(f"first {phase}", time.monotonic() - began)
+                    stages[f"last {phase}"] = time.monotonic() - began
                 if phase == "Completed":
                     completed[name] = found["status"]
                 elif phase in TERMINAL:
                     raise JobFailed(f"{kind} {name} is {phase}: {found['status'].get('outcome')}")
         statuses = [completed[name] for name in wanted]
-        return Done(counts=dict(Counter(f"as {status['transport']}" for status in statuses))), statuses
+        return Done(stages, counts=counted(self.tool, statuses)), statuses
+
+
+def counted(tool: str, statuses: Sequence[Object]) -> dict[str, int]:
+    """Adds up final statuses. Raises JobFailed if OWN_CEPH has fallen back, or if another tool has used Ceph."""
+    counts: Counter[str] = Counter()
+    for status in statuses:
+        if (status["transport"] == "Ceph") != (tool == names.OWN_CEPH):
+            raise JobFailed(f"{tool} has used the transport {status['transport']}; noCeph is {status.get('noCeph')}")
+        counts[f"as {status['transport']}"] += 1
+        counts[names.ATTEMPTS] += status.get("transferAttempt", 0)
+        for name, field in ((names.READ_BYTES, "bytesRead"), (names.STORED_BYTES, "bytesStored")):
+            if field in status.get("progress", {}):
+                counts[name] += status["progress"][field]
+    return dict(counts)
 
 
 def _has(pid: int, name: str, text: str) -> bool:

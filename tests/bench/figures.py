@@ -33,7 +33,9 @@ _TRANSPORTS = (
     ("_glance", names.OWN_GLANCE, names.BY_HAND, names.ON_CEPH | names.ON_NFS),
     ("_on_ceph", names.OWN_ON_CEPH, names.BY_HAND_ON_CEPH, names.ON_CEPH),
 )
-"""A name without a transport is that of Device, which Auto chooses."""
+"""A name without a transport is that of Device, which Auto chooses without a Ceph key."""
+
+_CEPH_INCREMENTALS = {names.LARGE: names.ONE_PERCENT, names.HUGE: names.ONE_PERCENT, names.POSTGRESQL: names.ONE_DAY}
 
 RATIOS: dict[str, Ratio] = {
     **{
@@ -54,6 +56,22 @@ RATIOS: dict[str, Ratio] = {
     },
     "fleet_backup_vs_cinder_backup_zstd": Ratio("fleet", names.FULL, names.FLEET, names.ZSTD),
     "fleet_restore_vs_cinder_backup_zstd": Ratio("fleet", names.RESTORE, names.FLEET, names.ZSTD),
+    **{
+        f"ceph_{short}_{action}_vs_cinder_backup_zstd": Ratio("ceph", action, case, names.ZSTD, names.OWN_CEPH)
+        for short, case in (("sparse", "sparse"), ("half", "half"), ("large", names.LARGE), ("fleet", names.FLEET))
+        for action in (names.FULL, names.RESTORE)
+    },
+    **{
+        f"ceph_{case}_incremental_unchanged_vs_cinder_backup_zstd": Ratio(
+            "ceph", names.INCREMENTAL, case, names.ZSTD, names.OWN_CEPH
+        )
+        for case in names.CEPH_CASES["small"]
+    },
+    **{
+        f"ceph_{case}_incremental_vs_{short}": Ratio("ceph", action, case, peer, names.OWN_CEPH)
+        for case, action in _CEPH_INCREMENTALS.items()
+        for short, peer in (("cinder_backup_zstd", names.ZSTD), ("rbd_export_diff", names.EXPORT_DIFF))
+    },
     "first_backup_vs_without_patches": Ratio("far", names.FULL, names.NEAR, names.OWN_WITHOUT_PATCHES),
     "served_vs_export": Ratio("files", names.READ_ALL, names.PLAIN, names.EXPORTED, names.SERVED),
     "served_encrypted_vs_export": Ratio("files", names.READ_ALL, names.WITH_PATCHES, names.EXPORTED, names.SERVED),
@@ -114,6 +132,8 @@ def _figures() -> dict[str, Figure]:
         "night_job_peak_rss_mib": partial(_peak_rss, "nights"),
         "far_job_peak_rss_mib": partial(_peak_rss, "far"),
         "import_peak_rss_mib": partial(_peak_rss, "import"),
+        "ceph_job_peak_rss_mib": partial(_of_ceph, is_empty=False),
+        "ceph_empty_job_peak_rss_mib": partial(_of_ceph, is_empty=True),
     }
 
 
@@ -243,6 +263,23 @@ def server_peak_mib(rows: Sequence[Measurement]) -> float | str:
 
 def _of_files(figure: Callable[[Sequence[Measurement]], float | str], results: Results) -> float | str:
     return figure(results["files"].measurements) if "files" in results else NOT_RUN.format("files")
+
+
+def ceph_peak_mib(rows: Iterable[Measurement], *, is_empty: bool) -> float | str:
+    """The most of one Job, for the empty volume or for the others, or why it is not known. The fleet has only a sum."""
+    peaks = []
+    for row in rows:
+        if row.tool == names.OWN_CEPH and row.case != names.FLEET and (row.case == names.EMPTY) == is_empty:
+            if not row.peak_mib:
+                return f"{row.case}: {row.error or 'no peak was seen'}"
+            peaks.append(row.peak_mib)
+    return max(peaks, default="nothing ran")
+
+
+def _of_ceph(results: Results, *, is_empty: bool) -> float | str:
+    if "ceph" not in results:
+        return NOT_RUN.format("ceph")
+    return ceph_peak_mib(results["ceph"].measurements, is_empty=is_empty)
 
 
 def _ratio(ratio: Ratio, results: Results) -> float | str:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import subprocess
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 
 from tests.bench.options import Options
@@ -23,6 +23,7 @@ GROUPS = {
     "far": (),
     "fleet": ("openstack", "kubernetes", "s3", "peers"),
     "peers": ("openstack", "kubernetes", "s3", "peers"),
+    "ceph": ("openstack", "kubernetes", "s3", "peers"),
     "growth": ("openstack", "kubernetes", "s3"),
     "path": ("openstack", "s3"),
     "import": (),
@@ -61,11 +62,21 @@ def ground(options: Options) -> Iterator[Stage | None]:
 @contextmanager
 def running_operator(site: Site, on_node: bool = False) -> Iterator[OperatorProcess]:
     """It serves one new namespace. `on_node`: its transfers are Jobs, and may use devices."""
-    settings = {"CINDERBANK_NAMESPACES": f"bench-{os.urandom(4).hex()}"}
+    settings = {"CINDERBANK_NAMESPACES": new_namespace()}
     if on_node:
         settings |= devices.enable(site)
     else:
         site.install()
+    with operator_with(site, settings) as operator:
+        yield operator
+
+
+def new_namespace() -> str:
+    return f"bench-{os.urandom(4).hex()}"
+
+
+@contextmanager
+def operator_with(site: Site, settings: Mapping[str, str]) -> Iterator[OperatorProcess]:
     operator = site.operator(settings)
     try:
         operator.start()

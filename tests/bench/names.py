@@ -93,6 +93,20 @@ LARGE = "large"
 """Shows the speed beside the fixed cost. It does not go through Glance, which takes too long."""
 VOLUMES = {**ON_CEPH, LARGE: Volume("a", 8, 100), **ON_NFS}
 """The cases of part `peers`."""
+OWN_CEPH, EXPORT_DIFF = "cinderbank, Ceph", "rbd export-diff"
+ONE_PERCENT, ONE_DAY = "incremental, 1 % changed", "incremental, one day"
+READ_BYTES, ATTEMPTS = "bytes read", "attempts"
+HUGE, POSTGRESQL, EMPTY = "huge", "postgresql", "empty"
+"""Part `ceph`, which also has cases of `peers` and `fleet`."""
+CEPH_CASES = {
+    "small": ("sparse", "half"),
+    LARGE: (LARGE,),
+    HUGE: (HUGE,),
+    "fleet": (FLEET,),
+    POSTGRESQL: (POSTGRESQL,),
+    EMPTY: (EMPTY,),
+}
+"""The cases of part `ceph`, by the value of `--only` that selects them."""
 RANDOM, HALF_COMPRESSIBLE = "random", "half compressible"
 """The images of part `path`."""
 IMPORT, COPY, SPARSE_TIB = "import", "cp, then sync", "sparse, 1 TiB"

@@ -43,7 +43,7 @@ def run(bench: Bench, _stage: object) -> None:
         apt.ensure(rig, ("postgresql", "e2fsprogs"))
         bench.versions |= {names.ZSTD: cinder_driver.install(rig), names.RESTIC: disk_tools.RESTIC.split("==")[1]}
         for workload in chosen:
-            folder = _recorded(bench, workload, nights)
+            folder = recorded(bench, workload, nights)
             for row in _of_peers(bench, rig, workload, folder, nights):
                 bench.note(row)
             _own(bench, workload, folder, nights)
@@ -63,7 +63,7 @@ def _digest(*parts: bytes) -> str:
     return hashlib.sha256(b"".join(parts)).hexdigest()[:12]
 
 
-def _recorded(bench: Bench, workload: str, nights: int) -> Path:
+def recorded(bench: Bench, workload: str, nights: int) -> Path:
     made_by = _digest(*(Path(module.__file__).read_bytes() for module in (workloads, recording)))
     folder = RECORDINGS / f"{workload}-{nights}-{made_by}"
     if not folder.exists():

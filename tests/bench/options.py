@@ -4,20 +4,20 @@ from __future__ import annotations
 
 import argparse
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from tests.bench.names import WORKLOADS
+from tests.bench.names import CEPH_CASES, WORKLOADS
 
 PARTS = (
-    "nights", "locks", "files", "far", "fleet", "peers", "path", "import", "growth", "memory", "policies", "backups",
-    "jobs", "search", "page",
+    "nights", "locks", "files", "far", "fleet", "peers", "ceph", "path", "import", "growth", "memory", "policies",
+    "backups", "jobs", "search", "page",
 )  # fmt: skip
 """In the order in which they run."""
 
-ONLY = (*WORKLOADS, "own", "encrypted", "rclone", "restic", "first")
+ONLY = (*WORKLOADS, "own", "encrypted", "rclone", "restic", "first", *CEPH_CASES)
 REPORT = "report"
-ROUNDS = 2
+ROUNDS, CEPH_ROUNDS = 2, 3
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,9 +27,13 @@ class Options:
     rounds: int
     quick: bool
     only: tuple[str, ...] = ()
-    """Workloads of `nights`, or tools of `far`; none for all."""
+    """Workloads of `nights`, tools of `far`, or cases of `ceph`; none for all."""
     into: Path | None = None
     """The folder of the report, if it is not the usual one."""
+    has_default_rounds: bool = field(default=False, compare=False)
+
+    def of_part(self, part: str) -> Options:
+        return replace(self, rounds=CEPH_ROUNDS) if part == "ceph" and self.has_default_rounds else self
 
     def wants(self, name: str) -> bool:
         return not self.only or name in self.only
@@ -40,8 +44,10 @@ def parse(words: Sequence[str]) -> Options:
     parser = argparse.ArgumentParser(prog="python -m tests.bench", description=__doc__)
     parser.add_argument("parts", nargs="*", metavar="PART", help=f"{', '.join(PARTS)}; {REPORT} for the report alone")
     parser.add_argument("--quick", action="store_true", help="small volumes, one round")
-    parser.add_argument("--rounds", type=int, help=f"repetitions (default {ROUNDS}, quick 1)")
-    parser.add_argument("--only", action="append", default=[], choices=ONLY, help="a workload of nights, a tool of far")
+    parser.add_argument("--rounds", type=int, help=f"repetitions (default {ROUNDS}, ceph {CEPH_ROUNDS}, quick 1)")
+    parser.add_argument(
+        "--only", action="append", default=[], choices=ONLY, help="a workload of nights, a tool of far, a case of ceph"
+    )
     parser.add_argument("--into", type=Path, metavar="FOLDER", help="write the report there, and leave docs/ alone")
     chosen = parser.parse_args(list(words))
     unknown = [part for part in chosen.parts if part not in (*PARTS, REPORT)]
@@ -56,4 +62,5 @@ def parse(words: Sequence[str]) -> Options:
         quick=chosen.quick,
         only=tuple(chosen.only),
         into=chosen.into,
+        has_default_rounds=not (chosen.rounds or chosen.quick),
     )

@@ -14,7 +14,7 @@ from functools import partial
 from pathlib import Path
 
 from tests.bench import names
-from tests.bench.bench import Bench
+from tests.bench.bench import Bench, OtherBytes
 from tests.bench.by_hand_job import ByHandJob
 from tests.bench.cinder_backup_job import CinderBackupJob, delete_volumes
 from tests.bench.cinderbank_job import CinderbankJob
@@ -149,7 +149,7 @@ def _check(bench: Bench, site: Site, job: Job, about: Measurement, sha256: str) 
         # cinder-backup empties the volume's file and writes no zeros, so the zeros at its end are missing.
         os.truncate(nfs_file(rig_site, job.restored_volume), int(about.size_gib or 0) * GIB)
     if site.volume_sha256(job.restored_volume) != sha256:
-        error = ValueError(f"{job.tool} restored other bytes: no time of it means anything")
+        error = OtherBytes(job.tool)
         bench.failed(_as(about, RESTORE), error)
         raise error
     if about.case not in names.ON_CEPH:

@@ -47,12 +47,39 @@ To simulate the year, the changes of the month are repeated on the busiest 256 M
 blocks of the same chunks. The object store is in memory, and every 28th backup is restored.
 During the 30-day test, the peak memory of a Job was {peak_mib} MiB.
 """,
+    "ceph": """
+### The Ceph transport
+
+The table shows the median seconds until a backup or restore with the [Ceph transport](ceph.md) is Completed, including
+the snapshot, the start of the Job's Pod and the cleanup. The operator has its default settings, and Ceph uses cephx.
+cinderbank and cinder-backup take turns with the same volumes. The times of Device and Glance, which need no Ceph key,
+come from the separate runs of the next two sections.
+
+{seconds}
+
+{absent}
+
+- The volumes contain random data in scattered pieces of 1 MiB. For "1 % changed", one piece is overwritten in each of
+  1 % of the volume's 4 MiB objects.
+- The PostgreSQL volume has the heavy workload of the previous section, whose writes are scattered.
+- `rbd export-diff` shows the limit. It only reads the data, or the changes since a snapshot that it keeps, and stores nothing.
+- Except for the empty volume, each tool's first restore and a restore of cinderbank's last incremental backup are
+  compared with the original. The comparison is not timed.
+
+The next table shows the data that cinderbank reads from Ceph and stores in the bank, the peak memory of its Job, and the
+time before, during and after the Job's process. The JSON file has the start of each phase.
+
+{costs}
+
+The peak memory of a Job is **{peak}** for the single volumes with data, and **{empty_peak}** for the empty volume.
+""",
     "fleet": """
 ### Twelve volumes at once
 
 The test uses twelve 1 GiB volumes on Ceph, of which four each are 5, 50 and 100 % full. Both tools use their defaults:
 `transport: Auto` and 8 concurrent transfers for cinderbank, and 15 concurrent operations for cinder-backup. The time
 runs from the request until the last volume has finished. All restored data is compared with the original.
+The operator has no Ceph key, so Auto chooses Device.
 
 {seconds}
 
@@ -63,7 +90,7 @@ However, cinderbank's snapshots, attachments and Pods run on the same two cores.
     "peers": """
 ### One volume at a time
 
-The table shows the seconds for a volume on Ceph with each [transport](transport.md). cinderbank's time includes the
+The table shows the seconds for a volume on Ceph with the Device and Glance [transports](transport.md). cinderbank's time includes the
 snapshot, the temporary volume, the Job startup and the cleanup. cinder-backup reads the detached volume directly.
 Both tools read the entire volume for an incremental backup.
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Iterator
 from pathlib import Path
 from typing import NamedTuple
 
@@ -23,12 +24,17 @@ class Changes(NamedTuple):
     blocks: NDArray[np.uint64]
     """One row for each number."""
 
+    def pieces(self) -> Iterator[tuple[int, bytes]]:
+        """The offset and the bytes of each run of adjacent blocks. Long runs are split."""
+        begins = np.flatnonzero((np.diff(self.numbers, prepend=-2) != 1) | (self.numbers % BLOCKS_AT_ONCE == 0))
+        for begin, end in zip(begins, [*begins[1:], len(self.numbers)], strict=False):
+            yield int(self.numbers[begin]) * BLOCK_BYTES, self.blocks[begin:end].tobytes()
+
     def write(self, disk: Path) -> None:
-        begins = np.flatnonzero(np.diff(self.numbers, prepend=-2) != 1)
         with open(disk, "r+b") as file:
-            for begin, end in zip(begins, [*begins[1:], len(self.numbers)], strict=False):
-                file.seek(int(self.numbers[begin]) * BLOCK_BYTES)
-                file.write(self.blocks[begin:end].data)
+            for offset, data in self.pieces():
+                file.seek(offset)
+                file.write(data)
             file.flush()
             os.fsync(file.fileno())
 

@@ -53,7 +53,7 @@ def markdown(results: Results) -> str:
     blocks = [prose.HEAD]
     for part, text in prose.PARTS.items():
         if part in results:
-            blocks += [text.format(**tables.OF_PART[part](results[part].measurements)), _failures(results[part])]
+            blocks += [text.format(**tables.blanks(part, results)), _failures(results[part])]
         else:
             blocks += [text.strip().split("\n\n")[0], f"This part has not been run: `make bench PARTS={part}`."]
     blocks.append(prose.HOW.format(runs=_runs(results)))

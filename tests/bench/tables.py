@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
-from itertools import pairwise, product
+from itertools import chain, pairwise, product
 from statistics import mean, median
 
 from tests.bench import figures, names
@@ -227,6 +227,61 @@ def _fixed_seconds(rows: Rows) -> str:
     return table(head, [("seconds", *(_number(median(each)) for each in zip(*runs, strict=True)))])
 
 
+def _ceph(rows: Rows) -> Blanks:
+    """A row for each operation that the Ceph transport has completed."""
+    own = [row for row in rows if row.tool == names.OWN_CEPH and not row.error]
+    actions = (names.FULL, names.INCREMENTAL, names.ONE_PERCENT, names.ONE_DAY, names.RESTORE)
+    seconds, costs = [], []
+    for case, action in product(chain(*names.CEPH_CASES.values()), actions):
+        if not (runs := [row for row in own if (row.case, row.action) == (case, action)]):
+            continue
+        title = (_ceph_volume(runs[0]), action)
+        tools = (names.OWN_CEPH, names.ZSTD, names.EXPORT_DIFF, names.OWN, names.OWN_GLANCE)
+        ceph, peer, *others = (_median(rows, action, tool, case) for tool in tools)
+        seconds.append(
+            (*title, str(len(runs)), _number(ceph), _number(peer), _ratio(peer, ceph), *map(_number, others))
+        )
+        sizes = [
+            _median_mib(runs, each) if action != names.RESTORE else NONE
+            for each in (names.READ_BYTES, names.STORED_BYTES)
+        ]
+        costs.append((*title, *sizes, *([NONE] * 4 if case == names.FLEET else [_peak_mib(runs), *_around_job(runs)])))
+    absent = [f"`{name}`" for name, cases in names.CEPH_CASES.items() if set(cases) - {row.case for row in own}]
+    peaks = [figures.ceph_peak_mib(rows, is_empty=each) for each in (False, True)]
+    peak, empty_peak = ("not measured" if isinstance(each, str) else f"{each:.0f} MiB" for each in peaks)
+    head = ("volume", "operation")
+    return {
+        "seconds": table(
+            (*head, "runs", "Ceph", "cinder-backup", "ratio", "export-diff", "Device", "Glance"), seconds, texts=2
+        ),
+        "costs": table(
+            (*head, "read, MiB", "stored, MiB", "peak MiB", "before, s", "Job, s", "after, s"), costs, texts=2
+        ),
+        "absent": f"These cases have not been measured: {', '.join(absent)}." if absent else "",
+        "peak": peak,
+        "empty_peak": empty_peak,
+    }
+
+
+def _ceph_volume(row: Measurement) -> str:
+    size = f"{_number(row.size_gib, 0)} GiB"
+    if row.case != names.FLEET and row.size_gib and row.used_gib:
+        return f"{size}, {round(100 * row.used_gib / row.size_gib, 1):g} % used"
+    return {names.POSTGRESQL: f"{size}, PostgreSQL", names.EMPTY: f"{size}, empty"}.get(row.case, row.case)
+
+
+def _median_mib(runs: Rows, counted: str) -> str:
+    found = [row.counts[counted] / MIB for row in runs if counted in row.counts]
+    return _number(median(found) if found else None, 0)
+
+
+def _around_job(runs: Rows) -> list[str]:
+    """The median seconds before, in and after the Job's process."""
+    marks = (names.PROCESS_BEGAN, names.PROCESS_ENDED, "Completed")
+    times = [[0, *(row.stages[each] for each in marks)] for row in runs if names.PROCESS_BEGAN in row.stages]
+    return [_number(median(each[at + 1] - each[at] for each in times) if times else None) for at in range(len(marks))]
+
+
 def _far(rows: Rows) -> Blanks:
     def seconds(action: str, tool: str, case: str = names.FAR) -> float | None:
         return _median(rows, action, tool, case)
@@ -352,6 +407,7 @@ OF_PART: dict[str, Callable[[Rows], Blanks]] = {
     "files": _files,
     "fleet": _fleet,
     "peers": _peers,
+    "ceph": _ceph,
     "far": _far,
     "path": _path,
     "import": _import,
@@ -363,3 +419,10 @@ OF_PART: dict[str, Callable[[Rows], Blanks]] = {
     "search": _search,
     "page": _page,
 }
+
+
+def blanks(part: str, results: figures.Results) -> Blanks:
+    """Part `ceph` also shows the times of Device and Glance, but only its own times of cinder-backup."""
+    beside = [results[each] for each in ("peers", "fleet") if part == "ceph" and each in results]
+    borrowed = (row for each in beside for row in each.measurements if row.tool in (names.OWN, names.OWN_GLANCE))
+    return OF_PART[part]([*results[part].measurements, *borrowed])

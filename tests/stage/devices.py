@@ -17,10 +17,14 @@ from tests.stage.operator_process import ROOT
 from tests.stage.site import OPERATOR_NAMESPACE, Site, Stage
 
 
+def are_running(stage: Stage) -> bool:
+    return all(stage.rig.supervisor.is_running(each.name) for each in devices.services(stage.rig))
+
+
 @contextmanager
 def nodes(stage: Stage) -> Iterator[None]:
     """Start the part `devices` unless it runs. Other tests expect clusters without nodes, so it is then removed again."""
-    if all(stage.rig.supervisor.is_running(each.name) for each in devices.services(stage.rig)):
+    if are_running(stage):
         yield
         return
     up(only=("devices",))
@@ -28,6 +32,24 @@ def nodes(stage: Stage) -> Iterator[None]:
         yield
     finally:
         devices.remove(stage.rig)
+
+
+@contextmanager
+def plain_node(stage: Stage) -> Iterator[None]:
+    """Like `nodes`, but only site A gets a node, and no volume can be attached to it."""
+    if all(stage.rig.supervisor.is_running(each.name) for each in node.services(stage.rig)):
+        yield
+        return
+    up(only=("node",))
+    try:
+        yield
+    finally:
+        node.remove(stage.rig)
+
+
+def empty_cluster(stage: Stage) -> None:
+    """Replace the cluster of site A by an empty one without a node."""
+    (devices if are_running(stage) else node).remove(stage.rig)
 
 
 def install(site: Site) -> dict[str, str]:
