@@ -68,6 +68,14 @@ CMD ["files", "--help"]
 
 # The last stage is the default target.
 FROM ${BASE}
+# Only the Ceph transport needs librbd. A base without apt-get may bring its own.
+ARG LIBRBD=yes
+RUN if [ "$LIBRBD" != no ] && command -v apt-get >/dev/null; then \
+        export DEBIAN_FRONTEND=noninteractive PATH="$PATH:/usr/sbin:/sbin" \
+        && apt-get -qq update \
+        && apt-get -qq install --no-install-recommends librbd1 \
+        && apt-get clean && rm -rf /var/lib/apt/lists/*; \
+    fi
 ARG VERSION=0.4.0
 ARG REVISION=unknown
 LABEL org.opencontainers.image.title="cinderbank" \

@@ -55,6 +55,17 @@ devices:
   enabled: false
   group: 6                           # the group that owns the nodes' disks: stat -c %g /dev/vda
 
+# Jobs access volumes directly in Ceph, and backups read only what has changed (docs/ceph.md). A Ceph key reaches the
+# volumes of every project, so read docs/security.md first.
+ceph:
+  clusters: []
+  # - name: main
+  #   authURL: https://keystone.example.org/v3   # the Keystone of the cloud whose volumes are in this cluster
+  #   namespaces: [team-a]           # the namespaces that may use the cluster
+  #   secretName: ceph-main          # in the operator's namespace: ceph.conf, read.keyring, optionally write.keyring and cacert
+  #   pools: [volumes]               # Cinder's pools; this is the default
+  #   allowHTTP: false               # true trusts a Keystone and a Cinder without TLS
+
 # S3 access through an assumed role instead of a Secret (spec.s3.webIdentity, docs/credentials.md). If any role is set,
 # the Pods get a ServiceAccount token for the STS.
 webIdentity:
@@ -83,6 +94,7 @@ networkPolicy:
   enabled: false
   deny: []                           # networks such as 10.0.0.0/8 and fd00::/8
   allow: []                          # exceptions, such as the API server's address: 10.0.0.10/32
+  allowCeph: []                      # Ceph's public networks, if `deny` covers them; only Ceph's ports are opened
 
 # Creates a ServiceMonitor, and a PrometheusRule with the alerts of docs/alerts.md. Requires the Prometheus Operator.
 monitoring:

@@ -6,6 +6,7 @@
 #   BASE=registry/python:3.11-slim ...      another base image
 #   BASE=local ...                          a base made of Debian packages (debootstrap): no registry
 #                                           is asked; chosen by itself where none can be reached
+#   LIBRBD=no ...                           without Ceph's libraries, which need a Debian mirror
 #   BUILDER=docker|buildah, TAG=localhost/cinderbank:VERSION
 #
 # To use it: docker load -i dist/cinderbank-image.tar
@@ -89,6 +90,7 @@ arguments=(--build-arg "VERSION=$version"
            --build-arg "REVISION=$(git rev-parse --short HEAD 2>/dev/null || echo unknown)"
            --tag "$tag")
 [ -n "$target" ] && arguments+=(--target "$target")
+[ -n "${LIBRBD:-}" ] && arguments+=(--build-arg "LIBRBD=$LIBRBD")
 # Certificates that this machine trusts and a fresh base does not (a proxy of one's own).
 [ -n "${SSL_CERT_FILE:-}" ] && arguments+=(--secret "id=ca,src=$SSL_CERT_FILE")
 
@@ -98,6 +100,14 @@ import os, importlib, pkgutil, cinderbank
 assert os.getuid() == 65532, os.getuid()
 for module in pkgutil.walk_packages(cinderbank.__path__, "cinderbank."):
     if not module.name.endswith("__main__"): importlib.import_module(module.name)
+'
+# The operator's image works without Ceph's libraries, so their absence is only reported.
+[ -z "$target" ] && works+='
+from cinderbank.ceph.check import require_libraries
+from cinderbank.errors import Unsupported
+try: require_libraries()
+except Unsupported as error: print("warning: this image cannot use the Ceph transport:", error.message)
+else: print("librados and librbd can be loaded")
 '
 # And in the image `files`: the appliance starts, and its kernel mounts each kind of file system.
 [ "$target" = files ] && works+='

@@ -36,6 +36,7 @@ annotations:
 {{ kindIs "string" . | ternary . (toJson .) | quote }}
 {{- end }}
 
+{{- /* It ends with the volumes, to which the operator adds its own. */}}
 {{- define "cinderbank.pod" -}}
 enableServiceLinks: false
 securityContext:
@@ -74,6 +75,7 @@ volumes:
 {{- end }}
 {{- end }}
 
+{{- /* It ends with the mounts, to which the operator adds its own. */}}
 {{- define "cinderbank.container" -}}
 image: {{ $tag := .Values.image.tag | default .Chart.AppVersion -}}
   {{ .Values.image.repository }}{{ hasPrefix "sha256:" $tag | ternary "@" ":" }}{{ $tag }}

@@ -18,6 +18,16 @@ spec:
   - ports:  # DNS, wherever it is: a node's own cache has a link-local address
     - {port: 53, protocol: UDP}
     - {port: 53, protocol: TCP}
+  {{- with .allowCeph }}
+  - ports:  # Ceph's monitors and OSDs
+    - {port: 3300, protocol: TCP}
+    - {port: 6789, protocol: TCP}
+    - {port: 6800, endPort: 7568, protocol: TCP}
+    to:
+    {{- range . }}
+    - ipBlock: {cidr: {{ . | quote }}}
+    {{- end }}
+  {{- end }}
   - to:
     {{- range .allow }}
     - ipBlock: {cidr: {{ . | quote }}}

@@ -1,5 +1,18 @@
 {{- if eq (toString .Values.enabled) "false" }}
 {{- fail (printf "enabled=false has no effect by itself: give this dependency `condition: %s.enabled` in the Chart.yaml of its parent" .Chart.Name) }}
+{{- end }}
+{{- /* After `helm upgrade --reuse-values`, the values may have no `ceph`. */}}
+{{- $ceph := list }}
+{{- $names := list }}
+{{- range (.Values.ceph).clusters }}
+{{- if has .name $names }}
+{{- fail (printf "ceph.clusters has the name %s twice: give each cluster its own" .name) }}
+{{- end }}
+{{- if and (hasPrefix "http://" .authURL) (not .allowHTTP) }}
+{{- fail (printf "ceph.clusters: authURL %s of %s has no TLS: use https://, or set allowHTTP" .authURL .name) }}
+{{- end }}
+{{- $names = append $names .name }}
+{{- $ceph = append $ceph (set (omit . "secretName") "directory" (printf "/run/cinderbank-ceph/%s" .name)) }}
 {{- end -}}
 apiVersion: v1
 kind: ServiceAccount
@@ -51,6 +64,12 @@ spec:
       # Longer than CINDERBANK_SHUTDOWN_GRACE_SECONDS (20), so that steps in flight end by themselves.
       terminationGracePeriodSeconds: 60
       {{- include "cinderbank.pod" . | nindent 6 }}
+      {{- range $index, $cluster := (.Values.ceph).clusters }}
+      - name: ceph-{{ $index }}
+        secret:
+          secretName: {{ $cluster.secretName | quote }}
+          optional: true  # without the Secret, the other transports still work
+      {{- end }}
       {{- $placement := deepCopy .Values.operator.placement }}
       {{- if gt (int .Values.replicas) 1 }}
       {{- $placement = merge $placement (include "cinderbank.apart" . | fromYaml) }}
@@ -62,12 +81,21 @@ spec:
       - name: operator
         args: ["operator"]
         {{- include "cinderbank.container" . | nindent 8 }}
+        {{- range $index, $cluster := $ceph }}
+        - name: ceph-{{ $index }}
+          mountPath: {{ $cluster.directory }}
+          readOnly: true
+        {{- end }}
         env:
         - name: CINDERBANK_NAMESPACES  # empty: all
           value: {{ join "," .Values.namespaces | quote }}
         {{- if .Values.devices.enabled }}
         - name: CINDERBANK_DEVICES
           value: "true"
+        {{- end }}
+        {{- with $ceph }}
+        - name: CINDERBANK_CEPH_CLUSTERS
+          value: {{ toJson . | quote }}
         {{- end }}
         {{- with (.Values.webIdentity).roles }}
         {{- $pairs := list }}

@@ -12,11 +12,13 @@ from pathlib import Path
 import pytest
 import yaml
 
+from cinderbank.config import load_settings
 from tests.rig.helm import helm
 
 ROOT = Path(__file__).resolve().parents[3]
 CHART = ROOT / "deploy/chart"
 DIGEST = "sha256:" + "a" * 64
+CEPH = {"name": "main", "authURL": "https://keystone.example.org/v3", "namespaces": ["shop"], "secretName": "ceph"}
 LEFT_ALONE = {"cluster-autoscaler.kubernetes.io/safe-to-evict": "false", "karpenter.sh/do-not-disrupt": "true"}
 
 
@@ -81,11 +83,55 @@ def test_both_pods_have_the_image_with_its_digest(tag, ending):
         ({"jobs": {"podAnnotations": {"nested": {"a": "b"}}}}, "nested"),
         ({"image": {"tag": "0.1.0@sha256:short"}}, "tag"),
         ({"enabled": False}, "condition: cinderbank.enabled"),
+        ({"ceph": {"clusters": [CEPH, CEPH]}}, "name main twice"),
+        ({"ceph": {"clusters": [CEPH | {"authURL": "http://keystone"}]}}, "allowHTTP"),
+        ({"ceph": {"clusters": [CEPH | {"authURL": "https://keystone/v3?x"}]}}, "authURL"),
+        ({"ceph": {"clusters": [CEPH | {"namespaces": []}]}}, "namespaces"),
     ],
 )
 def test_a_value_that_cannot_work_is_refused_by_its_name(values, said):
     done = run_helm(values)
     assert done.returncode and said in done.stderr
+
+
+def test_only_the_operator_mounts_the_ceph_secrets_and_starts_without_them():
+    other = {
+        "name": "1" * 63,
+        "secretName": "2",
+        "authURL": "http://[::1]:5000",
+        "allowHTTP": True,
+        "pools": ["a", "b"],
+    }
+    usual = {"caBundleConfigMap": "ca"}
+    found = pods(rendered(usual | {"ceph": {"clusters": [CEPH, CEPH | other]}}))
+    assert found["jobs"] == pods(rendered(usual))["jobs"]
+    [container] = found["operator"]["spec"]["containers"]
+    clusters = load_settings({each["name"]: each["value"] for each in container["env"]}).ceph_clusters
+    assert [(each.pools, each.allow_http) for each in clusters] == [(("volumes",), False), (("a", "b"), True)]
+    secrets = {each["name"]: each.get("secret") for each in found["operator"]["spec"]["volumes"]}
+    mounted = {each["mountPath"]: secrets[each["name"]] for each in container["volumeMounts"]}
+    assert [mounted[str(each.directory)] for each in clusters] == [
+        {"secretName": name, "optional": True} for name in ("ceph", "2")
+    ]
+
+
+def test_reused_values_of_a_release_without_ceph_give_the_same_objects(tmp_path):
+    """`helm upgrade --reuse-values` replaces the chart's defaults by those of the installed release."""
+    shutil.copytree(CHART, tmp_path / "chart")
+    defaults = yaml.safe_load((CHART / "values.yaml").read_text())
+    del defaults["ceph"], defaults["networkPolicy"]["allowCeph"]
+    (tmp_path / "chart/values.yaml").write_text(json.dumps(defaults))
+    values = {"crds": False, "networkPolicy": {"enabled": True, "deny": ["10.0.0.0/8"]}}
+    for given in (values, values | {"ceph": {"clusters": [CEPH]}}):
+        assert rendered(given, tmp_path / "chart") == rendered(given)
+
+
+def test_a_denied_network_is_opened_only_for_the_ports_of_ceph():
+    values = {"networkPolicy": {"enabled": True, "deny": ["10.0.0.0/8"], "allowCeph": ["10.1.0.0/24"]}}
+    _, ceph, rest = rendered(values)["NetworkPolicy"]["spec"]["egress"]
+    assert ceph["to"] == [{"ipBlock": {"cidr": "10.1.0.0/24"}}]
+    assert [(each["port"], each.get("endPort")) for each in ceph["ports"]] == [(3300, None), (6789, None), (6800, 7568)]
+    assert "ports" not in rest and "10.0.0.0/8" in rest["to"][0]["ipBlock"]["except"]
 
 
 def test_the_chart_is_a_part_of_another_under_an_alias(tmp_path):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import subprocess
 from itertools import takewhile
 from pathlib import Path
 from typing import Any
@@ -227,7 +228,25 @@ def test_the_image_is_built_from_the_lock_and_runs_as_nobody() -> None:
     assert text.count("--locked") == text.count("uv sync") == 2
     assert "USER 65532:65532" in text, "by number, else the kubelet can not tell that it is not root"
     final = text.rsplit("FROM ", 1)[1]
-    assert "apt" not in final and "pip" not in final
+    assert "pip" not in final
+
+
+@pytest.mark.parametrize(
+    ("apt_code", "librbd", "code", "installs"),
+    [(0, "yes", 0, True), (0, "no", 0, False), (None, "yes", 0, False), (100, "yes", 100, False)],
+)
+def test_the_image_gets_only_librbd_and_only_from_a_base_with_apt(tmp_path, apt_code, librbd, code, installs) -> None:
+    final = (ROOT / "Dockerfile").read_text().rsplit("FROM ", 1)[1].replace("\\\n", "")
+    [step] = re.findall("^RUN (.*)", final, re.MULTILINE)
+    functions = "rm() { :; }; "
+    if apt_code is not None:
+        (tmp_path / "apt-get").write_text(f'#!/bin/sh\necho "$@"; exit {apt_code}\n')
+        (tmp_path / "apt-get").chmod(0o755)
+    environment = {"PATH": str(tmp_path), "LIBRBD": librbd}
+    command = ["/bin/sh", "-c", functions + step]
+    done = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
+    assert done.returncode == code
+    assert re.findall(" install (.*)", done.stdout) == ["--no-install-recommends librbd1"] * installs
 
 
 def test_the_image_with_libguestfs_is_not_the_default_and_starts_no_operator() -> None:
