@@ -228,8 +228,14 @@ def _explain(error: ValidationError) -> str:
     lines = []
     for problem in error.errors():
         field = str(problem["loc"][0])
+        name, value = variable_name(field), f"={problem['input']!r}"
+        if field == "ceph_clusters":
+            name += "".join(f"[{part}]" if isinstance(part, int) else f".{part}" for part in problem["loc"][1:])
+            # Only the value of a known field is shown, because a key may have been pasted elsewhere.
+            if len(problem["loc"]) < 3 or problem["type"] in ("missing", "extra_forbidden"):
+                value = ""
         lines.append(
-            f"{variable_name(field)}={problem['input']!r} is invalid: {problem['msg']}. "
+            f"{name}{value} is invalid: {problem['msg']}. "
             f"Description: {_meaning(field)} "
             f"Remove it to use the default ({_shown(Settings.model_fields[field].default)})."
         )

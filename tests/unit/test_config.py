@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import subprocess
 import sys
@@ -23,6 +24,32 @@ def test_values_are_read() -> None:
     found = load_settings({"CINDERBANK_NAMESPACES": " team-a, team-b,team-a ", "CINDERBANK_LISTEN_PORT": "0"})
     assert found.namespaces == ("team-a", "team-b")
     assert found.listen_port == 0
+
+
+CEPH = {"name": "main", "authURL": "https://keystone/v3", "namespaces": ["shop"], "directory": "/ceph"}
+
+
+@pytest.mark.parametrize("value", ["", "[]"])
+def test_there_may_be_no_ceph_cluster(value: str) -> None:
+    assert load_settings({"CINDERBANK_CEPH_CLUSTERS": value}).ceph_clusters == ()
+
+
+@pytest.mark.parametrize(
+    ("value", "said"),
+    [
+        ("key = SECRET", " is invalid: Value error, Expecting value: line 1 column 1"),
+        (json.dumps(CEPH | {"key": "SECRET"}), " is invalid"),
+        (json.dumps([CEPH | {"key": "SECRET"}]), "[0].key is invalid"),
+        (json.dumps([{"name": "main", "key": "SECRET"}]), "[0].authURL is invalid: Field required"),
+        (json.dumps([CEPH, CEPH | {"authURL": "keystone"}]), "[1].authURL='keystone' is invalid"),
+        (json.dumps([CEPH | {"namespaces": ["*"]}]), "[0].namespaces[0]='*' is invalid"),
+        (json.dumps([CEPH | {"pools": []}]), "[0].pools=[] is invalid"),
+    ],
+)
+def test_a_wrong_ceph_cluster_names_the_field_and_no_pasted_key(value: str, said: str) -> None:
+    with pytest.raises(SettingsError) as refused:
+        load_settings({"CINDERBANK_CEPH_CLUSTERS": value})
+    assert f"CINDERBANK_CEPH_CLUSTERS{said}" in str(refused.value) and "SECRET" not in str(refused.value)
 
 
 def test_an_option_wins() -> None:

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
+from dataclasses import dataclass
+from functools import cached_property
 from pathlib import Path
 
 from cinderbank.errors import InvalidSpec
@@ -13,6 +15,20 @@ from cinderbank.text_files import text_of
 MOST_FILE_BYTES = 64 << 10
 _CLIENT = re.compile(r"^[ \t]*\[[ \t]*(client\.[!-Z^-~]+)[ \t]*\]", re.MULTILINE)
 _KEY = re.compile(r"^[ \t]*key[ \t]*=[ \t]*\"?([A-Za-z0-9+/]{38,200}={0,2})\"?[ \t]*(?:[#;].*)?$", re.MULTILINE)
+
+
+@dataclass(frozen=True)
+class CephFiles:
+    """Where the CLI finds one cluster and its key. The paths are absolute."""
+
+    conf: str
+    keyring: str
+    pools: Sequence[str]
+
+    @cached_property
+    def access(self) -> CephAccess:
+        """The files are read only once, because they may be pipes. Raises as `read_access`."""
+        return read_access(Path(self.conf).stem, Path(self.conf), Path(self.keyring), self.pools)
 
 
 def read_access(name: str, conf: Path, keyring: Path, pools: Sequence[str]) -> CephAccess:
@@ -25,7 +41,9 @@ def read_access(name: str, conf: Path, keyring: Path, pools: Sequence[str]) -> C
             " each; create it with `ceph auth get client.NAME`",
             reason=CEPH_UNUSABLE,
         )
-    return CephAccess(name, read_text(conf), clients[0], keys[0], tuple(pools))
+    if not (settings := read_text(conf)).strip():
+        raise InvalidSpec(f"{conf} is empty; create it with `ceph config generate-minimal-conf`", reason=CEPH_UNUSABLE)
+    return CephAccess(name, settings, clients[0], keys[0], tuple(pools))
 
 
 def read_text(path: Path) -> str:
@@ -36,5 +54,10 @@ def read_text(path: Path) -> str:
     except OSError as error:
         raise InvalidSpec(f"cannot read {path}: {error.strerror}", reason=CEPH_UNUSABLE) from error
     if len(content) > MOST_FILE_BYTES:
-        raise InvalidSpec(f"{path} is longer than {MOST_FILE_BYTES} bytes", reason=CEPH_UNUSABLE)
-    return "".join(f"{line}\n" for line in text_of(content, str(path)).splitlines())
+        raise InvalidSpec(f"{path} is longer than {MOST_FILE_BYTES} bytes; is it the right file?", reason=CEPH_UNUSABLE)
+    try:
+        text = text_of(content, str(path))
+    except InvalidSpec as error:
+        raise InvalidSpec(error.message, reason=CEPH_UNUSABLE) from error
+    # Text that is copied from a web page has no-break spaces.
+    return text.replace("\xa0", " ").removesuffix("\n") + "\n"

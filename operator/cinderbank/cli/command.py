@@ -12,6 +12,7 @@ import sys
 from collections.abc import Callable, Iterable, Sequence
 from datetime import timedelta
 from inspect import getdoc
+from pathlib import Path
 from typing import Any, NoReturn, TypeVar
 
 from cinderbank.cli import abbreviations
@@ -240,6 +241,14 @@ BANK = Option(
 )
 
 BANK_AND_OUTPUT = (BANK, *CLUSTER, OUTPUT)
+
+CLOUDS_FILE = Option(
+    "--clouds-file",
+    was="--clouds",
+    type=Path,
+    metavar="FILE",
+    help="path of clouds.yaml (default: the standard locations)",
+)
 
 DRY_RUN = Option("--dry-run", action="store_true", help="show what would be done, without doing it")
 AGREEMENT = [DRY_RUN, Option("-y", "--yes", action="store_true", help="proceed without asking for confirmation")]

@@ -98,7 +98,11 @@ def _facts_of_run(run: Run) -> Iterator[tuple[str, object]]:
     yield "Cloud:", f"{cloud.cloud_name} in Secret {cloud.secret_name}{f': {status.cloud}' if status.cloud else ''}"
     if isinstance(run, VolumeBackup) and (progress := status.progress):
         written, reused, zero = map(shown_bytes, (progress.bytes_stored, progress.bytes_reused, progress.bytes_zero))
-        yield "Data:", f"{written} stored, {reused} unchanged, {zero} of zeros"
+        read = "" if progress.bytes_read is None else f"{shown_bytes(progress.bytes_read)} read, "
+        yield "Data:", f"{read}{written} stored, {reused} unchanged, {zero} of zeros"
+    if isinstance(run, VolumeBackup):
+        yield "Missed change:", run.status.missed_change
+    yield "No Ceph:", status.no_ceph and f"{status.no_ceph.reason}: {status.no_ceph.message}"
     yield "No device:", status.no_device and status.no_device.message
     for temporary in status.temporaries:
         yield "Temporary:", f"{temporary.kind} {temporary.id}"

@@ -3,42 +3,84 @@
 from __future__ import annotations
 
 import argparse
+import os
 from collections.abc import Iterable, Iterator
 from dataclasses import asdict, replace
 from itertools import chain
 
 from cinderbank.api.view import BackupBank
 from cinderbank.cli.bank_config.file import open_store
-from cinderbank.cli.bank_config.location import ClusterBank, is_without_cluster
+from cinderbank.cli.bank_config.location import OF_CLUSTER, ClusterBank, is_without_cluster
+from cinderbank.cli.ceph_options import CEPH, ceph_files, ceph_pools, first_ceph_option
 from cinderbank.cli.cluster import BANK_NAME, CREDENTIALS, cluster_of, print_labeled
-from cinderbank.cli.command import CLUSTER, OUTPUT, options
+from cinderbank.cli.command import CLUSTER, OUTPUT, Option, names, options
 from cinderbank.cli.exit_codes import FAILED, OK
 from cinderbank.cli.output.formats import print_json
 from cinderbank.client.advice import is_ready
 from cinderbank.client.cluster import Cluster
-from cinderbank.client.diagnostics import s3_permissions
+from cinderbank.client.diagnostics import ceph, s3_permissions
 from cinderbank.client.diagnostics.doctor import examine
 from cinderbank.client.diagnostics.findings import Finding, tried
+from cinderbank.config import SettingsError, load_settings, variable_name
 from cinderbank.errors import InvalidSpec
 from cinderbank.kube.objects import BACKUP_BANK
 from cinderbank.stores.s3.store import S3Store
 
+_GLANCE_POOL = "images"
 
-@options(BANK_NAME, CREDENTIALS, *CLUSTER, OUTPUT)
+
+@options(
+    BANK_NAME,
+    CREDENTIALS,
+    Option("--ceph", action="store_true", help="in the operator's Pod: check the operator's Ceph keys"),
+    *CEPH,
+    names("--glance-pool", f"with --ceph or --ceph-keyring: a pool with Glance's images (default: {_GLANCE_POOL})"),
+    *CLUSTER,
+    OUTPUT,
+)
 def doctor(arguments: argparse.Namespace) -> int:
     """Check the installation, the objects in the namespace, and the cloud.
 
     The command also checks whether the S3 credentials could destroy a backup. It
     changes nothing, and exits with code 1 if it finds a problem.
 
+    With --ceph or --ceph-keyring, it checks only the access to Ceph, and prints the
+    commands that create keys with the least capabilities.
+
     Examples:
       cinderbank doctor -n shop
+      cinderbank doctor --ceph-keyring read.keyring --ceph-pool volumes
     """
+    if vars(arguments).get("ceph") or first_ceph_option(arguments):
+        return print_findings(_of_ceph(arguments), arguments.output)
+    if vars(arguments).get("glance_pool"):
+        raise InvalidSpec("--glance-pool needs --ceph or --ceph-keyring")
     if is_without_cluster(arguments.bank or ""):
         raise InvalidSpec("doctor checks a cluster. Without one, `cinderbank bank verify-store` tests the bank's store")
     cluster = cluster_of(arguments)
     found = chain(examine(cluster, arguments.bank, arguments.credentials), _of_banks(cluster, arguments))
     return print_findings(found, arguments.output)
+
+
+def _of_ceph(arguments: argparse.Namespace) -> Iterator[Finding]:
+    for option in ("bank", "credentials", *OF_CLUSTER):
+        if vars(arguments)[option]:
+            raise InvalidSpec(
+                f"--{option} does not apply to the check of Ceph, which uses only files on this machine. To check the"
+                " operator's keys, run the command in its Pod (docs/ceph.md)"
+            )
+    glance_pools, clusters = arguments.glance_pool or [_GLANCE_POOL], os.environ.get(variable_name("ceph_clusters"))
+    if not (arguments.ceph_keyring or clusters):
+        return ceph.without_key(ceph_pools(arguments), glance_pools)
+    if files := ceph_files(arguments):
+        return ceph.examine_files(files, glance_pools)
+    try:
+        found = load_settings({}, ceph_clusters=clusters).ceph_clusters
+    except SettingsError as error:
+        raise InvalidSpec(str(error)) from error
+    return (
+        ceph.examine_clusters(found, glance_pools) if found else ceph.without_key(ceph_pools(arguments), glance_pools)
+    )
 
 
 def _of_banks(cluster: Cluster, arguments: argparse.Namespace) -> Iterator[Finding]:

@@ -35,7 +35,7 @@ from cinderbank.cli import init_failover
 from cinderbank.cli.bank_config.location import is_without_cluster
 from cinderbank.cli.bank_config.warnings import of_first_key, of_lock, of_new_bank
 from cinderbank.cli.cluster import BANK_NAME, CREDENTIALS, SET, cluster_of, command, print_labeled, problem_lines
-from cinderbank.cli.command import AGREEMENT, CLUSTER, OUTPUT, SITE_NAME, Option, number, options
+from cinderbank.cli.command import AGREEMENT, CLOUDS_FILE, CLUSTER, OUTPUT, SITE_NAME, Option, number, options
 from cinderbank.cli.doctor import print_findings
 from cinderbank.cli.exit_codes import FAILED, OK
 from cinderbank.cli.output.formats import say
@@ -125,13 +125,7 @@ def _file(name: str, text: str) -> Option:
         "--lock-days", type=number(1, MOST_DAYS), metavar="DAYS", help="lock each backup for at least this many days"
     ),
     AT,
-    Option(
-        "--clouds-file",
-        was="--clouds",
-        type=Path,
-        metavar="FILE",
-        help="path of clouds.yaml (default: the standard locations)",
-    ),
+    CLOUDS_FILE,
     Option(
         "--os-cloud",
         was="--cloud",

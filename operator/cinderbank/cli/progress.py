@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import asdict
 from datetime import UTC, datetime
 
-from cinderbank.api.view import VolumeRestore
+from cinderbank.api.view import VolumeBackup, VolumeRestore
 from cinderbank.cli.cluster import print_labeled, problem_lines
 from cinderbank.cli.exit_codes import FAILED, OK
 from cinderbank.cli.object_lookup import run_of
@@ -18,6 +18,7 @@ from cinderbank.client.advice import Problem, activity, has_delivered, is_ready,
 from cinderbank.client.cluster import title
 from cinderbank.client.object_lock import shown_lock
 from cinderbank.kube.objects import Raw
+from cinderbank.ports.ceph import CEPH_NOT_ALLOWED
 from cinderbank.restore.pvc_state import PUTTING_BACK, SwapStage
 from cinderbank.runs.state import Phase
 
@@ -110,10 +111,21 @@ def report(objects: Sequence[Raw], output: str, skipped: Mapping[str, Problem] |
         locks = "locked-until" * any(row["locked-until"] for row in rows)
         print_table(f"{'namespace' * is_spread} name phase snapshotAt backupID volumeID {locks}", rows)
     sys.stdout.flush()
+    for raw in objects:
+        _warn_about_ceph(raw)
     for name, problem in [*((title(raw), each) for raw in objects for each in problems(raw)), *skipped.items()]:
         say("")
         print_labeled([("Name:", name), *problem_lines(problem)], sys.stderr)
     return OK if all(map(has_delivered, objects)) else FAILED
+
+
+def _warn_about_ceph(raw: Raw) -> None:
+    """Neither case fails the run. What the administrator has not allowed is expected, and gets no warning."""
+    run = run_of(raw)
+    if (why := run.status.no_ceph) and why.reason != CEPH_NOT_ALLOWED:
+        say(f"Warning: {title(raw)} could not use the Ceph transport: {why.message}.")
+    if isinstance(run, VolumeBackup) and run.status.missed_change:
+        say(f"Warning: {title(raw)}: {run.status.missed_change}.")
 
 
 def _result(raw: Raw) -> dict[str, object]:

@@ -18,7 +18,7 @@ from cinderbank.cli.command import flattened
 from cinderbank.cli.help_cache import cached_help
 from cinderbank.logs import redact
 
-COMMAND = re.compile(r"`(cinderbank|kubectl) ([^`]+)`")
+COMMAND = re.compile(r"`(cinderbank|kubectl|ceph) ([^`]+)`")
 _OF_CLOUD = ("clouds", "cloud")
 _SAME_AS = {
     "-n": "--namespace",
@@ -53,13 +53,14 @@ def aimed(advice: str, arguments: argparse.Namespace) -> str:
 
     def completed(found: re.Match[str]) -> str:
         words = found[2].split()
-        if "--help" in words:
+        if "--help" in words or found[1] == "ceph":
             return found[0]
         wanted = _for_kubectl(words, arguments) if found[1] == "kubectl" else _for_cinderbank(words, arguments)
         present = {_canonical(word.lstrip("$'").partition("=")[0]) for word in words}
         flags = {_canonical(f"--{name}"): value for name, value in wanted.items()}
         more = [f"{flag}={value}" for flag, value in flags.items() if value and flag not in present]
-        return f"{found[0][:-1]} {shell_line(more)}`" if more else found[0]
+        own, dashes, rest = found[0][:-1].partition(" -- ") if "exec" in words else (found[0][:-1], "", "")
+        return f"{own} {shell_line(more)}{dashes}{rest}`" if more else found[0]
 
     return COMMAND.sub(completed, advice)
 

@@ -33,6 +33,7 @@ from pydantic_core import from_json
 
 from cinderbank.errors import InvalidSpec, Unavailable
 from cinderbank.facts import JobFailed, JobRunning, TransferProgress, TransferSucceeded
+from cinderbank.ports.ceph import RbdVolume
 from cinderbank.ports.jobs import (
     BackupTransfer,
     CheckEnded,
@@ -43,6 +44,7 @@ from cinderbank.ports.jobs import (
     CompareTransfer,
     CopyTransfer,
     RestoreTransfer,
+    volume_in,
 )
 from cinderbank.stores.config import BankConfig
 from cinderbank.stores.s3.signed_http import S3Credentials
@@ -208,6 +210,12 @@ class Job(
 
     request: Annotated[Request, Field(discriminator="kind")]
     access: JobAccess
+
+    def secrets(self) -> Iterator[str]:
+        """Yield the secrets of the access, and the Ceph keys of the request."""
+        yield from self.access.secrets()
+        if isinstance(volume := volume_in(self.request), RbdVolume):
+            yield from (cluster.key for cluster in volume.clusters)
 
 
 def load(path: Path) -> Job:

@@ -180,7 +180,7 @@ class JobProcesses(Generic[K]):
                 why = f"a {kind.name} process cannot be started: {error.strerror}"
                 raise Unavailable(why) from error
             raise
-        child = _Child(process, Events(kind, access.secrets()), access, folder)
+        child = _Child(process, Events(kind, job.secrets()), access, folder)
         child.follow(lambda: self._on_progress(key), lambda: self._ended(key, folder))
         return child
 

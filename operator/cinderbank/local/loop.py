@@ -182,7 +182,7 @@ def _reserve(quota: Reservations[FileRecords], run: FileRecords, context: TickCo
 
 
 def _context(site: Site, jobs: JobProcesses[FileRecords], run: FileRecords) -> TickContext:
-    clock = SystemClock()
+    clock, ceph = SystemClock(), run.ceph
     return TickContext(
         records=run,
         clock=clock,
@@ -195,6 +195,8 @@ def _context(site: Site, jobs: JobProcesses[FileRecords], run: FileRecords) -> T
         site=site.bank.site,
         is_bank_read_only=site.bank.read_only,
         project=site.connection.session.get_project_id() or "",
+        # The user holds the key, so it needs no protection from the user's own clouds.yaml.
+        ceph=(lambda writes: (ceph.access,)) if ceph else None,
         nova=lambda: OpenStackNova(site.connection),
         claims=cast(Claims, None),  # `request_of` refuses claims
     )

@@ -14,7 +14,7 @@ import shutil
 import uuid
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from dataclasses import replace
+from dataclasses import asdict, replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -22,6 +22,7 @@ from typing import Any, NamedTuple
 from cinderbank.api.run_status import RunStatus
 from cinderbank.api.volume_backup import VOLUME_BACKUP, VolumeBackupSpec, VolumeBackupStatus
 from cinderbank.api.volume_restore import VolumeRestoreSpec, VolumeRestoreStatus
+from cinderbank.ceph.credentials import CephFiles
 from cinderbank.errors import Conflict, InvalidSpec, Unavailable
 from cinderbank.facts import BackupId
 from cinderbank.model import FINALIZER
@@ -65,6 +66,7 @@ class FileRecords:
         self.name: str = raw["metadata"]["name"]
         self.is_backup = raw["kind"] == VOLUME_BACKUP.kind
         self._model: type[RunStatus] = VolumeBackupStatus if self.is_backup else VolumeRestoreStatus
+        self.ceph = CephFiles(**raw["ceph"]) if "ceph" in raw else None
         self.record()
 
     @property
@@ -98,6 +100,11 @@ class FileRecords:
     def cancel(self) -> None:
         if self.memory.outcome is None:
             self.write(spec=self.raw["spec"] | {"cancel": True})
+
+    def use_ceph(self, files: CephFiles) -> None:
+        """Records the paths, so that any command that continues the run finds the key."""
+        self.write(ceph=asdict(files))
+        self.ceph = files
 
     def record(self) -> Record:
         metadata = self.raw["metadata"]

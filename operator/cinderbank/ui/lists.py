@@ -178,6 +178,8 @@ def _backups(of: Mapping[str, list[Item]], now: float) -> tuple[list[Row], dict[
                 "run": (point or item).run,
                 "consistent": item.consistent,
                 "storedBytes": (point or item).stored_bytes,
+                "readBytes": item.read_bytes,
+                "missedChange": item.missed_change,
                 "lockedUntil": locked_until or None,
                 "locked": locked_until > now,
                 "past": (item.namespace, item.bank) in past,
@@ -390,6 +392,8 @@ def _run_row(item: Item) -> Row:
         "phase": item.phase,
         "running": item.phase not in TERMINAL_PHASES,
         "time": item.ended_at or item.created_at,
+        "noCeph": item.no_ceph,
+        "missedChange": item.missed_change,
     }
     if item.raw:
         row["message"] = activity(item.raw)

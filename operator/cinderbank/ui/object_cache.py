@@ -81,6 +81,9 @@ class Item:
     stored_bytes: int | None = None
     """What the backup has added to the bank."""
     locked_until: float = 0
+    read_bytes: int | None = None
+    no_ceph: str = ""
+    missed_change: str = ""
 
 
 def unix_time(value: object) -> float:
@@ -128,6 +131,9 @@ class _Subject(NamedTuple):
     consistent: bool | None = None
     stored_bytes: int | None = None
     locked_until: float = 0
+    read_bytes: int | None = None
+    no_ceph: str = ""
+    missed_change: str = ""
 
 
 def _subject_of(found: Ours) -> _Subject:
@@ -168,6 +174,7 @@ def _of_run(status: RunStatus) -> _Subject:
         size_gib=source.size_gib,
         site=status.site or "",
         backup_id=status.backup_id or "",
+        no_ceph=status.no_ceph.message if status.no_ceph else "",
     )
 
 
@@ -184,6 +191,8 @@ def _of_backup(backup: VolumeBackup) -> _Subject:
         consistent=backup.holds("Consistent"),
         stored_bytes=progress.bytes_stored if (progress := backup.status.progress) else None,
         locked_until=unix_time(backup.status.locked_until),
+        read_bytes=progress.bytes_read if progress else None,
+        missed_change=backup.status.missed_change or "",
     )
 
 

@@ -23,6 +23,7 @@ from cinderbank.facts import JobAbsent, JobFailed, JobRunning, LostRanges, Trans
 from cinderbank.jobs import job as of_jobs
 from cinderbank.jobs.job import JobAccess, JobCloud, Request
 from cinderbank.jobs.processes import JobProcesses, job_command
+from cinderbank.ports.ceph import CephAccess, RbdVolume
 from cinderbank.ports.jobs import (
     CheckEnded,
     CheckProgress,
@@ -30,6 +31,7 @@ from cinderbank.ports.jobs import (
     CollectionEnded,
     CollectionRequest,
     DamagedBackup,
+    RestoreTransfer,
 )
 from cinderbank.stores.config import BankConfig
 from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
@@ -186,6 +188,12 @@ def test_every_end(programs: Programs, program: str, expected: JobFailed | str) 
 @pytest.mark.parametrize(("of", "reason"), [(CHECK, "CheckDied"), (COLLECTION, "CollectionDied")])
 def test_what_has_died_is_told_by_its_kind(programs: Programs, of: Request, reason: str) -> None:
     assert programs.outcome("pass", of).reason == reason
+
+
+def test_the_output_of_a_job_holds_no_ceph_key(programs: Programs) -> None:
+    volume = RbdVolume("volume", 1 << 30, (CephAccess("main", "[global]", "client.backup", "AQBkey==", ("volumes",)),))
+    request = RestoreTransfer("paris", "backup", 1, volume, 1 << 30)
+    assert programs.outcome("raise SystemExit('bad AQBkey==')", request).message.endswith("bad <secret>")
 
 
 def test_whatever_a_job_shouts_holds_no_secret(programs: Programs) -> None:

@@ -212,3 +212,18 @@ def test_a_bank_shows_its_lock_and_one_of_the_past_loses_no_backup() -> None:
     rows = lists(main, GOOD).rows
     assert [(it["lock"], it["at"], it["readOnly"]) for it in rows["banks"]] == [("", NOW.timestamp() - 5 * 3600, True)]
     assert [(it["fault"], it["past"]) for it in rows["backups"]] == [("", True)]
+
+
+def test_a_completed_backup_keeps_what_the_ceph_transport_has_reported() -> None:
+    progress = running("db", 100)["status"]["progress"] | {"bytesRead": 0}
+    direct = backup("db", 2, progress=progress, missedChange="chunk 7 has changed")
+    other = backup("db", 9, noCeph={"reason": "CephUnavailable", "message": "no answer"})
+    rows = lists(direct, point("db", 2), other).rows
+    assert [(row["readBytes"], row["missedChange"]) for row in rows["backups"]] == [
+        (0, "chunk 7 has changed"),
+        (None, ""),
+    ]
+    assert [(row["noCeph"], row["missedChange"]) for row in rows["activity"]] == [
+        ("", "chunk 7 has changed"),
+        ("no answer", ""),
+    ]

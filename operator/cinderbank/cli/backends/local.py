@@ -30,6 +30,7 @@ from cinderbank.bank.verify.store_check import validate
 from cinderbank.cli.backends.interface import Catalog, Finish, Order, Project
 from cinderbank.cli.bank_config.file import BankFile, opened_bank
 from cinderbank.cli.bank_config.location import FILE_VARIABLE, file_or_url
+from cinderbank.cli.ceph_options import ceph_files
 from cinderbank.cli.exit_codes import BUG, INTERRUPTED, OK, TRY_AGAIN
 from cinderbank.cli.output.formats import say
 from cinderbank.cli.progress import Progress, report
@@ -73,7 +74,7 @@ class Local:
     bank_name, credentials, namespace, listing_command = BANK, CREDENTIALS, "", "cinderbank bank list"
 
     def __init__(self, arguments: argparse.Namespace) -> None:
-        """Raises InvalidSpec for an option that needs a cluster."""
+        """Raises InvalidSpec for an option that needs a cluster, and for Ceph files that cannot be used."""
         for option in ("claim", "to_claim", "credentials", "namespace", "context", "kubeconfig"):
             if vars(arguments).get(option):
                 flag = {"claim": "--pvc", "to_claim": "--to-pvc"}.get(option, f"--{option}")
@@ -81,6 +82,14 @@ class Local:
         self._arguments, self._stack = arguments, ExitStack()
         self._opened: tuple[Site, RunFolder] | None = None
         self._earlier: list[FileRecords] | None = None
+        self._ceph = ceph_files(arguments)
+        if self._ceph:
+            _ = self._ceph.access  # otherwise a mistyped path would only lead to another transport
+
+    def _use_ceph(self, runs: Sequence[FileRecords]) -> None:
+        if self._ceph:
+            for run in runs:
+                run.use_ceph(self._ceph)
 
     def close(self) -> None:
         self._stack.close()
@@ -183,6 +192,7 @@ class Local:
                 runs = folder.begin(
                     [(spec, new(VOLUME_RESTORE, "plan", spec | {"dryRun": True})) for spec in some.values()]
                 )
+                self._use_ceph(runs)
                 for _pause in work(site, runs, len(runs)):
                     pass
                 plans += (Planned(label, run.raw) for label, run in zip(some, runs, strict=True))
@@ -223,6 +233,7 @@ class Local:
             begun = folder.begin_backups(wanted, datetime.now(UTC))._replace(stuck=skipped)
         else:  # all or none: a command that is repeated for a skipped volume would restore the others again
             begun = Begun(folder.begin(orders))
+        self._use_ceph([*begun.outdated, *begun.own])
         code = _finish(site, folder, begun, self._arguments)
         return code or (finish([run.raw for run in begun.own]) if finish else OK)
 

@@ -14,6 +14,7 @@ from cinderbank.bank.history.point_in_time import shown
 from cinderbank.cli.backends.in_cluster import InCluster
 from cinderbank.cli.backends.interface import Backend
 from cinderbank.cli.bank_config.location import FILE_VARIABLE, OF_CLUSTER, is_without_cluster
+from cinderbank.cli.ceph_options import CEPH, first_ceph_option
 from cinderbank.cli.cluster import CREDENTIALS, SET, cluster_of
 from cinderbank.cli.command import CLUSTER, OUTPUT, Option, duration
 from cinderbank.cli.output.formats import say
@@ -63,7 +64,7 @@ LOCAL = (
     AT,
     *CLOUD,
 )
-SHARED = (SET, WAIT, TIMEOUT, BANK, *CLOUD, CREDENTIALS, *CLUSTER, OUTPUT)
+SHARED = (SET, WAIT, TIMEOUT, BANK, *CLOUD, *CEPH, CREDENTIALS, *CLUSTER, OUTPUT)
 
 
 def request_of(kind: type[R], arguments: argparse.Namespace) -> R:
@@ -115,6 +116,15 @@ def refuse_at_in_cluster(arguments: argparse.Namespace) -> None:
         )
 
 
+def refuse_ceph_in_cluster(arguments: argparse.Namespace) -> None:
+    """Raises InvalidSpec."""
+    if (option := first_ceph_option(arguments)) and not is_local(arguments):
+        raise InvalidSpec(
+            f"{option} applies only without Kubernetes; add --bank FILE, or remove it. In a cluster, the operator gets"
+            " its keys from the chart's value `ceph.clusters` (docs/ceph.md)"
+        )
+
+
 def _has_backup_bank(arguments: argparse.Namespace) -> bool:
     try:
         found = any((cluster := cluster_of(arguments)).all(BACKUP_BANK))
@@ -135,6 +145,7 @@ def _has_backup_bank(arguments: argparse.Namespace) -> bool:
 def backend_of(arguments: argparse.Namespace) -> Iterator[Backend]:
     """Raises InvalidSpec."""
     refuse_at_in_cluster(arguments)
+    refuse_ceph_in_cluster(arguments)
     if is_local(arguments):
         from cinderbank.cli.backends.local import Local  # its SDKs take a second to load
 

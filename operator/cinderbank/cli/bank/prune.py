@@ -6,7 +6,6 @@ import argparse
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace
-from pathlib import Path
 from zoneinfo import ZoneInfo
 
 from cinderbank.api.volume_backup_policy import Retention
@@ -19,7 +18,7 @@ from cinderbank.cli.bank.delete import delete_until_done
 from cinderbank.cli.bank.import_owner import OWNER
 from cinderbank.cli.bank.prune_owner import pruner_of
 from cinderbank.cli.bank_config.file import objects_of, open_bank
-from cinderbank.cli.command import AGREEMENT, BANK_AND_OUTPUT, Option, number, options, pairs
+from cinderbank.cli.command import AGREEMENT, BANK_AND_OUTPUT, CLOUDS_FILE, Option, number, options, pairs
 from cinderbank.cli.exit_codes import DAMAGED, OK, TRY_AGAIN, UNCHECKED, USAGE
 from cinderbank.cli.output import formats
 from cinderbank.cli.retention_options import KEEP, retention_of, zone_of
@@ -56,13 +55,7 @@ from cinderbank.policy.volume_selection import ChildState
         metavar="OWNER",
         help="consider only the imports of this owner (default: this host's imports and the project's backups)",
     ),
-    Option(
-        "--clouds-file",
-        was="--clouds",
-        type=Path,
-        metavar="FILE",
-        help="path of clouds.yaml (default: the standard locations)",
-    ),
+    CLOUDS_FILE,
     Option(
         "--os-cloud",
         was="--cloud",

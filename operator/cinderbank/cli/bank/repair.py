@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import argparse
+import re
 import sys
 from collections.abc import Iterable, Iterator
 from datetime import UTC, datetime
 
 from cinderbank.bank.bank import rebuild_header
 from cinderbank.bank.maintenance.repair import CopiesCompared, Defect, Kind, Repair
+from cinderbank.bank.metadata.state import REPAIR
 from cinderbank.bank.store.interface import ask_clock
 from cinderbank.bank.verify.store_check import require_fit
 from cinderbank.cli.bank.arguments import RUN_OR_NOT
@@ -20,6 +22,9 @@ from cinderbank.cli.exit_codes import DAMAGED, OK, UNCHECKED
 from cinderbank.cli.output import formats
 from cinderbank.cli.output.formats import clean
 from cinderbank.errors import InvalidSpec
+
+_ADVICE = re.compile(rf"(?:, and |; (?:(?!, and )[^;])*){re.escape(REPAIR)}[^;]*$")
+"""The last clause of a defect's text, if it recommends this command."""
 
 
 @options(RUN_OR_NOT, *BANK_AND_OUTPUT)
@@ -61,7 +66,8 @@ def repair(arguments: argparse.Namespace) -> int:
             if not as_json:
                 bar.clear()
                 verb = "not repaired" if not flaw.mendable else "repaired" if runs else "to repair"
-                print(clean(f"{verb}: {flaw.problem}"))
+                problem = _ADVICE.sub("", flaw.problem) if runs and flaw.mendable else flaw.problem
+                print(clean(f"{verb}: {problem}"))
     mendable = sum(flaw.mendable for flaw in found) + bool(rebuilt)
     left = len(found) + bool(rebuilt) - mendable
     if as_json:

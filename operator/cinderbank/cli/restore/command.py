@@ -9,7 +9,14 @@ from collections.abc import Iterable
 
 from cinderbank.cli.backends.in_cluster import InCluster
 from cinderbank.cli.backends.interface import Backend, Finish
-from cinderbank.cli.backends.select import SHARED, backend_of, is_local, refuse_at_in_cluster, request_of
+from cinderbank.cli.backends.select import (
+    SHARED,
+    backend_of,
+    is_local,
+    refuse_at_in_cluster,
+    refuse_ceph_in_cluster,
+    request_of,
+)
 from cinderbank.cli.cluster import cluster_of, print_labeled
 from cinderbank.cli.command import AGREEMENT, SITE_NAME, Option, names, number, options, pairs
 from cinderbank.cli.exit_codes import FAILED, OK
@@ -103,6 +110,7 @@ def restore(arguments: argparse.Namespace) -> int:
     _check_server_options(arguments)
     check_claim_options(arguments)
     refuse_at_in_cluster(arguments)
+    refuse_ceph_in_cluster(arguments)
     if is_local(arguments) and (found := given(arguments, *NEED_CLUSTER)):
         raise InvalidSpec(f"{label_of(found[0])} needs a cluster, and cannot be used with a bank configuration file")
     for option, job in _JOBS.items():

@@ -78,6 +78,9 @@ def _operator(cluster: Cluster) -> Iterator[Finding]:
         yield Finding("warning", "operator", f"The operator has just stopped, or runs outside of the cluster. {absent}")
     else:
         yield Finding("problem", "operator", absent)
+    for metadata in (raw["metadata"] for raw in operators(cluster) if setting(raw, "CEPH_CLUSTERS")):
+        command = f"kubectl -n {metadata['namespace']} exec deploy/{metadata['name']} -- cinderbank doctor --ceph"
+        yield Finding("note", "ceph", f"The operator's Ceph keys stay in its namespace. `{command}` checks them.")
 
 
 def _objects(cluster: Cluster) -> Iterator[Finding]:
@@ -299,8 +302,10 @@ def _devices(cluster: Cluster, of_nodes: JobCloud, auth_url: str, has_overrides:
     elif not _has_server(of_nodes, ids):
         lacks.append("the nodes are not servers of this project (see `init --nodes-cloud`)")
     if lacks:
+        has_ceph = any(setting(raw, "CEPH_CLUSTERS") for raw in deployments)
+        volumes = "Volumes that cannot use the Ceph transport" if has_ceph else "Volumes"
         text = (
-            "Volumes go through Glance, which is slower than attaching them if they hold a lot of data"
+            f"{volumes} go through Glance, which is slower than attaching them if they hold a lot of data"
             f" (docs/transport.md): {'; '.join(lacks)}."
         )
         yield Finding("note", "devices", text)

@@ -13,6 +13,8 @@ const claim = (row) => row.claim && `PVC ${row.claim}`;
 const health = (fault, good) => (fault ? badge("bad", fault) : badge("good", good));
 const named = (row) => row.volume || row.volumeID;
 const origin = (row) => row.origin && el("small.origin", row.origin);
+const noCeph = (row) => row.noCeph && el("div", el("small", `Ceph transport not used: ${row.noCeph}`));
+const missedChange = (row) => row.missedChange && el("div", lines(badge("warning", "Change missed"), row.missedChange));
 const volumeLink = (row, key) => el("a", {
   href: address({ view: "volume", namespace: row.namespace, id: row.volumeID }),
   "data-key": joined(row.namespace, row.volumeID, key),
@@ -74,7 +76,7 @@ function progress(run) {
 const runs = table({
   Operation: (row) => lines([`${row.what} `, el("b", row.volume)], `${row.namespace}/${row.name}`),
   Phase: (row) => badge({ Completed: "good", Failed: "bad" }[row.phase] ?? "neutral", row.phase),
-  Progress: progress,
+  Progress: (row) => [progress(row), noCeph(row), missedChange(row)],
   Time: (row) => lines(age(row.time), row.running ? "created" : "finished"),
   Action: (row) => row.phase !== "Deleting" && buttons(
     mayBeRetried(row) && objectButton("Retry", row),
@@ -134,10 +136,11 @@ export const LISTS = {
     empty: "There are no backups yet.",
     show: table({
       Volume: (row) => [lines(volumeLink(row, joined(row.bank, row.backupID)), joined(claim(row), row.namespace, row.backupID)), origin(row)],
-      State: (row) => lines(health(row.fault, "Ready"), inWords(row.proofs)),
+      State: (row) => [lines(health(row.fault, "Ready"), inWords(row.proofs)), missedChange(row)],
       Snapshot: (row) => [when(row.time), el("div", lock(row))],
       Bank: (row) => lines(joined(row.bank, row.site),
-        joined(row.sizeGiB && size(row.sizeGiB * 2 ** 30), row.storedBytes !== null && `${size(row.storedBytes)} stored`)),
+        joined(row.sizeGiB && size(row.sizeGiB * 2 ** 30), row.readBytes !== null && `${size(row.readBytes)} read`,
+          row.storedBytes !== null && `${size(row.storedBytes)} stored`)),
       Action: (row) => buttons(
         !row.fault && row.claim.startsWith(`${row.namespace}/`) && backupButton("Roll back", "rollback", row),
         !row.fault && backupButton("Files", "files", row),

@@ -301,6 +301,7 @@ def test_repair_counts_and_names_the_header(command, tmp_path, lost):
         (tmp_path / "source" / name).unlink()
     said = command("bank repair --run --bank ./source")
     assert f"repaired: {lost[0]}" in said and "1 repaired" in said
+    assert "--run" not in said and ("its other copy is intact\n" in said) == (len(lost) == 1)
     assert "0 to repair" in command("bank repair --bank ./source")
 
 
