@@ -31,7 +31,6 @@ from cinderbank.ports.jobs import (
     CollectionEnded,
     CollectionRequest,
     DamagedBackup,
-    RestoreTransfer,
 )
 from cinderbank.stores.config import BankConfig
 from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
@@ -192,7 +191,7 @@ def test_what_has_died_is_told_by_its_kind(programs: Programs, of: Request, reas
 
 def test_the_output_of_a_job_holds_no_ceph_key(programs: Programs) -> None:
     volume = RbdVolume("volume", 1 << 30, (CephAccess("main", "[global]", "client.backup", "AQBkey==", ("volumes",)),))
-    request = RestoreTransfer("paris", "backup", 1, volume, 1 << 30)
+    request = replace(TRANSFER, image=volume)
     assert programs.outcome("raise SystemExit('bad AQBkey==')", request).message.endswith("bad <secret>")
 
 
