@@ -80,6 +80,14 @@ groups:
       summary: A restore drill of VolumeBackupPolicy {{ $labels.namespace }}/{{ $labels.name }} did not succeed.
       runbook: docs/alerts.md#cinderbankdrillfailed
 
+  - alert: CinderbankChangeMissed
+    expr: sum without (instance, pod) (increase(cinderbank_missed_changes_total[3h])) > 0
+    for: 1m
+    labels: {severity: critical}
+    annotations:
+      summary: Ceph reported changed data as unchanged, so earlier backups of a volume may contain outdated data.
+      runbook: docs/alerts.md#cinderbankchangemissed
+
   - alert: CinderbankLeftInCloud
     # Not the last value: an operator that has just started has not counted yet, and says 0.
     expr: max without (instance, pod) (max_over_time(cinderbank_left_in_cloud_objects[15m])) > 0

@@ -121,6 +121,17 @@ class Metrics(Collector):
             "direction",
         )
         self.labels["bytes"] = self.labels["processed_bytes"]
+        self.read_bytes = self._counter(
+            "read_bytes",
+            "Bytes of volume data that backups have read. The Ceph transport skips holes and unchanged data. With other"
+            " transports the whole volume counts.",
+        )
+        self.stored_bytes = self._counter(
+            "stored_bytes", "Bytes that backups have written into banks, after compression."
+        )
+        self.missed_changes = self._counter(
+            "missed_changes", "Backups that found changed data which Ceph had reported as unchanged."
+        )
         self.durations = {
             f"Volume{what.capitalize()}": self._histogram(
                 f"{what}_duration_seconds",

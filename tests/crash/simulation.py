@@ -10,6 +10,7 @@ from typing import Any, TypeVar
 from cinderbank.backup.reconcile import BACKUP
 from cinderbank.errors import CinderbankError
 from cinderbank.facts import GIB, VolumeFacts, VolumeId
+from cinderbank.ports.ceph import CephKeys
 from cinderbank.restore.reconcile import RESTORE
 from cinderbank.runs.reconcile import TickResult, tick, tick_blocked
 from cinderbank.runs.steps import Offline, TickContext
@@ -45,6 +46,7 @@ class Site:
         self.steps: list[str] = []
         self.results: list[TickResult] = []
         self.crashes = 0
+        self.ceph: CephKeys | None = None
 
     def world(self) -> TickContext:
         return TickContext(
@@ -58,6 +60,7 @@ class Site:
             "site-a",
             self.claims,
             FakeKeyManager(self.cloud),
+            ceph=self.ceph,
             devices=self.transfers.devices,
         )
 

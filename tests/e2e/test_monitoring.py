@@ -22,12 +22,13 @@ import pytest
 
 from tests.rig.up import up
 from tests.stage.bucket import Bucket
+from tests.stage.ceph import cluster_entry, write_client_files
 from tests.stage.cloud import Content, until
 from tests.stage.docs import shell
 from tests.stage.namespace import GROUP, Namespace, Object, condition
 from tests.stage.operator_process import ROOT, OperatorProcess
 from tests.stage.prometheus import DASHBOARD, QUERIES, RULES, Prometheus
-from tests.stage.site import CREDENTIALS, OPERATOR_NAMESPACE, Site, Stage, backup
+from tests.stage.site import CREDENTIALS, OPERATOR_NAMESPACE, Site, Stage, backup, secret
 
 pytestmark = pytest.mark.timeout(3600)
 
@@ -260,6 +261,31 @@ def test_drills_name_a_missing_volume_type(alert: Alert, monitored: Monitored, h
     alert.follow("delete", DRILL=home.run("get", "vrs", "-o", "jsonpath={.items[0].metadata.name}"))
     until(lambda: home.run("get", "vrs", "-o", "name"), 240, "a new drill")
     wait_for(home, "vbp", "Drilled")
+    alert.clears()
+
+
+@scenario("CinderbankChangeMissed")
+def test_the_stamps_are_wrong(
+    alert: Alert, stage: Stage, monitored: Monitored, home: Namespace, tmp_path: Path
+) -> None:
+    """The jobs run from a copy of the code whose stamps say that the volume is empty."""
+    site, settings = stage.site("a"), monitored.operator.settings  # only this cloud has its volumes in Ceph
+    home.apply(secret("openstack", {"clouds.yaml": site.cloud.clouds_yaml}))
+    shutil.copytree(ROOT / "operator/cinderbank", tmp_path / "cinderbank")
+    with open(tmp_path / "cinderbank/ceph/object_versions.py", "a") as module:
+        module.write("chunk_stamps = lambda image, geometry: iter([HOLE] * geometry.chunk_count)\n")
+    write_client_files(site, tmp_path)
+    cluster = {**cluster_entry(site, "rig", home.name), "directory": str(tmp_path)}
+    volume_id = site.make_volume("missed", Content(size_gib=1, used_mib=2, head=b"the first backup verifies this"))
+    settings.update(PYTHONPATH=str(tmp_path), CINDERBANK_CEPH_CLUSTERS=json.dumps([cluster]))
+    try:
+        monitored.restart()
+        back_up(home, volume_id)
+        alert.fires(showing=f"{home.name}/first Completed")
+    finally:
+        del settings["PYTHONPATH"], settings["CINDERBANK_CEPH_CLUSTERS"]
+        monitored.restart()
+        site.cloud.delete_volume(volume_id)
     alert.clears()
 
 

@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 
 from cinderbank.errors import Conflict
 from cinderbank.facts import (
-    Device,
     ImageFacts,
     JobAbsent,
     JobFailed,
@@ -18,11 +17,12 @@ from cinderbank.facts import (
     TransferProgress,
     TransferSucceeded,
 )
+from cinderbank.ports.ceph import CEPH_UNUSABLE, RbdVolume
 from cinderbank.ports.cloud import Secret
-from cinderbank.ports.jobs import BackupTransfer, CompareTransfer, Transfer, device_in
+from cinderbank.ports.jobs import BackupTransfer, CompareTransfer, Transfer, device_in, volume_in
 from cinderbank.runs.qcow2_layout import max_qcow2_length_bytes
 from tests.fakes.bank import FakeBank, sha512_of
-from tests.fakes.cloud import FakeCloud, Image
+from tests.fakes.cloud import FakeCloud, Image, Volume
 from tests.fakes.devices import FakeDevices
 
 
@@ -36,6 +36,10 @@ class FakeTransfers:
     devices: FakeDevices | None = None
     used: float = 0.25
     """The share of a volume that is data."""
+    in_ceph: list[RbdVolume] = field(default_factory=list)
+    """What each job with a Ceph key was told to open."""
+    ceph_failure: JobFailed | None = None
+    """The result of every such job."""
     _unreadable: tuple[Callable[[Image], bool], JobFailed] | None = None
     _failures: list[JobFailed] = field(default_factory=list)
     _running: tuple[Transfer, datetime] | None = None
@@ -84,6 +88,8 @@ class FakeTransfers:
                 self.attempts.append(transfer.attempt)
             if self.devices and (device := device_in(transfer)):
                 self.devices.attach(device.volume_id)
+            if isinstance(image := volume_in(transfer), RbdVolume):
+                self.in_ceph.append(image)
             self._running = (transfer, self.cloud.after(self._attach_seconds(transfer) + self.seconds))
             session = self.bank.sessions.get(transfer.backup_id)
             self._finds_nothing = session is None or session.has_tombstone
@@ -107,7 +113,10 @@ class FakeTransfers:
             return self._failures.pop(0)
         progress = TransferProgress(transfer.size_bytes, transfer.size_bytes)
         if device := device_in(transfer):
-            return self._on_device(transfer, device, progress)
+            assert self.cloud.volumes[device.volume_id].status == "in-use"
+            return self._on_volume(transfer, self.cloud.volumes[device.volume_id], progress)
+        if isinstance(target := volume_in(transfer), RbdVolume):
+            return self.ceph_failure or self._in_ceph(transfer, target, progress)
         if isinstance(transfer, BackupTransfer):
             return self._banked(transfer, progress)
         if isinstance(transfer, CompareTransfer):
@@ -130,9 +139,20 @@ class FakeTransfers:
             return JobFailed("ImageDiffers", "image and backup differ", True)
         return TransferSucceeded(progress, sha512_of(session.content))
 
-    def _on_device(self, transfer: Transfer, device: Device, progress: TransferProgress) -> TransferFacts:
-        volume, session = self.cloud.volumes[device.volume_id], self.bank.sessions[transfer.backup_id]
-        assert volume.status == "in-use"
+    def _in_ceph(self, transfer: Transfer, image: RbdVolume, progress: TransferProgress) -> TransferFacts:
+        assert image.clusters
+        volume, snapshot = self.cloud.volumes.get(image.volume_id), self.cloud.snapshots.get(image.snapshot_id or "")
+        if volume is None or (isinstance(transfer, BackupTransfer) and snapshot is None):
+            return JobFailed(CEPH_UNUSABLE, "no pool has the image or its snapshot", False)
+        if snapshot is not None:
+            volume = replace(volume, content=snapshot.content, size_gib=snapshot.size_gib)
+            data_bytes = int(image.size_bytes * self.used)
+            read_bytes = image.size_bytes if image.reads_everything else data_bytes
+            progress = replace(progress, bytes_read=read_bytes, bytes_stored=data_bytes // 2)
+        return self._on_volume(transfer, volume, progress)
+
+    def _on_volume(self, transfer: Transfer, volume: Volume, progress: TransferProgress) -> TransferFacts:
+        session = self.bank.sessions[transfer.backup_id]
         if isinstance(transfer, CompareTransfer):
             different = None if volume.content == session.content else LostRanges(1, 512, ((1024, 1535),))
             return TransferSucceeded(progress, sha512_of(session.content), compared=True, different=different)

@@ -133,6 +133,12 @@ CASES: dict[str, tuple[str, str, dict[str, str], dict[int, bool]]] = {
         {f"cinderbank_policy_drilled{{{POLICY},{A}}}": "1x9 0x599 1x9"},
         {300: False, 500: True, 611: False},
     ),
+    "a single change is missed, and the operator restarts": (
+        "CinderbankChangeMissed",
+        "",
+        {f"cinderbank_missed_changes_total{{{A}}}": "0x19 1x99 0x120"},
+        {10: False, 25: True, 180: True, 210: False},
+    ),
     "something stays in a cloud, also while the operator restarts": (
         "CinderbankLeftInCloud",
         "",

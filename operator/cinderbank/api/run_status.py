@@ -303,9 +303,9 @@ class RunStatus(ApiModel):
     phase: Phase | None = None
     """Current phase. A backup goes through Pending, Snapshotting, Cloning, Imaging, Transferring, Committing and
     CleaningUp. A restore goes through Pending, Transferring, CreatingVolume and CleaningUp, and a drill also through
-    Imaging and Comparing. The Device transport skips Imaging, and has CreatingVolume before Transferring. Queued means
-    waiting for a free transfer slot. The final phase is Completed, Failed or Canceled, and can only change to
-    Deleting."""
+    Imaging and Comparing. The Ceph and Device transports skip Imaging, and have CreatingVolume before Transferring.
+    Ceph also skips Cloning. Queued means waiting for a free transfer slot. The final phase is Completed, Failed or
+    Canceled, and can only change to Deleting."""
     conditions: Conditions | None = None
     """Ready is True when the phase is Completed. Reconciling is True while the operator is working on the object.
     Stalled is True if manual action is needed. Other conditions include Accepted, Banked and CleanedUp."""

@@ -97,7 +97,8 @@ def _with_resources(
     if cleaning or intents.find(memory, intents.VOLUME):
         seen = if_readable(seen, lambda o: replace(o, volumes=context.cinder.volumes_tagged(*tag)), "volume")
         seen = if_readable(seen, lambda o: with_device(o, context, *tag), "volume")
-    if (cleaning or intents.find(memory, intents.SNAPSHOT)) and not _snapshot_rests(seen):
+    needs_snapshot = intents.find(memory, intents.SNAPSHOT) and not ceph.job_has_snapshot(seen)
+    if (cleaning or needs_snapshot) and not _snapshot_rests(seen):
         seen = if_readable(seen, lambda o: replace(o, snapshots=context.cinder.snapshots_tagged(*tag)), "snapshot")
     if intents.find(memory, intents.IMAGE) or (cleaning and may_have_image(memory)):
         name = intents.image_name(backup_id)
@@ -123,7 +124,7 @@ def _with_transports(seen: BackupObserved, context: TickContext) -> BackupObserv
         for transport in TRANSPORTS:
             seen = transport.observe(seen, context)
     if memory.transport is ceph.NAME and memory.source is not None:
-        seen = ceph.observe(seen, context)
+        seen = ceph.observe_for_job(seen, context)
     return seen
 
 
@@ -222,7 +223,9 @@ def _suspects(seen: BackupObserved) -> Sequence[tuple[SnapshotFacts | VolumeFact
 
 def temporaries(o: BackupObserved) -> tuple[Temporary, ...]:
     taken = intents.find(o.memory, intents.SNAPSHOT)
-    is_unread = holds_freeze(o.memory) or (o.memory.outcome is None and (o.set or o.no_room))
+    is_unread = (
+        holds_freeze(o.memory) or ceph.job_has_snapshot(o) or (o.memory.outcome is None and (o.set or o.no_room))
+    )
     snapshots = [Temporary("snapshot", each.id, each.name) for each in o.snapshots]
     if taken and taken.resource_id and (is_unread or _snapshot_rests(o)) and not snapshots:
         # It was not listed. The member of a set even waits without any request to the cloud.

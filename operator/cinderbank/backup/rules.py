@@ -16,7 +16,7 @@ The rules are evaluated from top to bottom. The first one that returns a step wi
 | committed | the bank has the seal of this backup | Conclude(Completed), clean-up, Finish; Failed if the manifest is not ours |
 | ending | the backup has failed or was canceled | clean-up in the cloud, then in the bank, then Finish |
 | canceled | spec.cancel is set, or the object is being deleted | Conclude(Canceled) |
-| source | no source volume is pinned yet | BackOff, Conclude(Failed), AddFinalizer, Wait (hooks and a busy volume), ChooseTransport (Ceph), PinSource |
+| source | no source volume is pinned yet | BackOff, Conclude(Failed), AddFinalizer, Wait (hooks and a busy volume), PinSource, which may choose Ceph |
 | guarded | someone removed our finalizer | AddFinalizer |
 | queued | nothing is created yet, and other backups come first (`RunQueue` in kube/work_queue.py) | BackOff |
 | quota | the quota has no room for the backup, or for its temporary volume | see quota.py |
@@ -24,7 +24,7 @@ The rules are evaluated from top to bottom. The first one that returns a step wi
 | transport | no transport is chosen yet | ChooseTransport |
 | sealing | the manifest exists and no transfer runs | Seal, or Conclude(Failed) if the manifest is not ours |
 | leaving_glance | version 0.3.0 chose Glance although a device was possible | see compat.py |
-| transfer | a transfer runs or has ended | Wait, ForgetTransfer, FallBack, GiveUpCeph, GiveUpDevice, Conclude(Failed) |
+| transfer | a transfer runs or has ended | Wait, ForgetTransfer, FallBack, DistrustStamps, GiveUpCeph, GiveUpDevice, Conclude(Failed) |
 | prepare | otherwise | the steps of the chosen transport, up to StartTransfer; see transport/ and snapshot.py |
 
 Clean-up deletes the transfer, the device, and the images, volumes and snapshots with our tag. Then it waits until no unanswered request can
@@ -228,9 +228,7 @@ def source(o: BackupObserved) -> Step | None:
         return AddFinalizer()
     if o.request.set is not None and o.request.set.hooks and is_busy(found):
         return wait_while_busy(o, found)  # the set waits for this member before it freezes the application
-    if o.memory.transport is None and (choice := ceph.choose(o)):
-        return ChooseTransport(choice)  # before the quota is reserved, because it needs no temporary volume
-    return PinSource(found, o.subject.claim)
+    return PinSource(found, o.subject.claim, ceph.choose(o))
 
 
 def quota(o: BackupObserved) -> Step | None:

@@ -84,9 +84,11 @@ def _try_bank(context: TickContext) -> None:
 
 
 def _with_quota(o: BackupObserved, context: TickContext) -> BackupObserved:
-    """Reserves the snapshots of all members, and one temporary volume."""
+    """Reserves the snapshots of all members, and one temporary volume if any of them needs it."""
     members = [each for each in _without_leader(o) if each.backup_id]
-    needs = [Need(each.size_gib, each.volume_type, volume=Part.LATER) for each in members]
+    needs = [
+        Need(each.size_gib, each.volume_type, volume=Part.LATER if each.needs_volume else Part.NONE) for each in members
+    ]
     standing = replace(backup_standing(o.request, o.memory, o.now), leads=tuple(each.backup_id for each in members))
     return with_quota(o, context, standing, needs, may_try=_must_hold(o.request))
 

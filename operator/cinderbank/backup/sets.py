@@ -123,6 +123,8 @@ class Member:
     """True if it has an error that will not pass soon."""
     set: SetMemory | None = None
     volume_type: str = ""
+    needs_volume: bool = True
+    """False if its transport reads the snapshot without a temporary volume."""
 
     @property
     def is_active(self) -> bool:

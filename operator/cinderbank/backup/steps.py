@@ -30,8 +30,8 @@ from cinderbank.ports.jobs import BackupTransfer
 from cinderbank.runs import intents
 from cinderbank.runs.cleanup import is_hopeless
 from cinderbank.runs.pvc.interface import ClaimedVolume, ClaimFacts, PersistentVolumeFacts, to_tags
-from cinderbank.runs.state import Memory, Observed, Request, known
-from cinderbank.runs.steps import Effect, Step, TickContext
+from cinderbank.runs.state import Memory, Observed, Request, Transport, TransportChoice, known
+from cinderbank.runs.steps import ChooseTransport, Effect, Step, TickContext
 from cinderbank.runs.volume_properties import NOT_BACKED_UP, not_backed_up, storable
 
 
@@ -125,6 +125,8 @@ class BackupObserved(Observed):
     given: SnapshotFacts | None = None
     """The snapshot `snapshot_id`. Observed only until a volume was created from it. It is never in `snapshots`."""
     snapshots: Sequence[SnapshotFacts] = ()
+    own_snapshot_ids: frozenset[SnapshotId] = field(default=frozenset(), kw_only=True)
+    """The snapshots whose CREATOR_TAG names this object. Observed only just before a job reads from Ceph."""
     bank: BankFacts | None = field(default_factory=BankFacts)
     """None if the bank cannot be read and the clean-up in the cloud continues without it; see bank_error."""
     bank_error: CinderbankError | None = None
@@ -147,8 +149,12 @@ class PinSource(Step):
 
     source: VolumeFacts
     claim: ClaimedVolume | None = None
+    choice: TransportChoice | None = None
+    """Ceph is chosen this early, so that no quota is reserved for a temporary volume."""
 
     def perform(self, o: BackupObserved, context: TickContext, memory: BackupMemory) -> BackupMemory:
+        if self.choice is not None:
+            memory = ChooseTransport(self.choice).perform(o, context, memory)
         backup_id = memory.backup_id or context.identities.mint_backup_id()
         if o.subject.gap:
             context.records.event(NOT_DESCRIBED, o.subject.gap, warning=True)
@@ -190,10 +196,11 @@ class CreateSnapshot(Effect):
 
     def perform(self, o: BackupObserved, context: TickContext, memory: BackupMemory) -> BackupMemory:
         backup_id = known(memory.backup_id)
+        marks = _marks(o, backup_id)
+        if memory.transport is Transport.CEPH and not known(o.source).encrypted:  # it may have been retyped
+            marks["metadata"][intents.CREATOR_TAG] = o.identity.uid
         with _way_out_of_quota(memory):
-            made = context.cinder.create_snapshot(
-                self.volume_id, name=intents.snapshot_name(backup_id), **_marks(o, backup_id)
-            )
+            made = context.cinder.create_snapshot(self.volume_id, name=intents.snapshot_name(backup_id), **marks)
         return intents.answered(memory, self.intent, made.id)
 
 
@@ -302,8 +309,10 @@ def _way_out_of_quota(memory: BackupMemory) -> Iterator[None]:
     try:
         yield
     except OverQuota as error:
+        is_ceph = memory.transport is Transport.CEPH
+        needed = "1 more snapshot and" if is_ceph else "1 more volume, 1 more snapshot and 2 times"
         error.message += (
-            f". While it runs, a backup needs quota for 1 more volume, 1 more snapshot and 2 times"
+            f". While it runs, a backup needs quota for {needed}"
             f" {known(memory.source).size_gib} GiB in the project. Free some or ask for more"
         )
         raise

@@ -105,6 +105,8 @@ def with_drill_images(seen: RestoreObserved, context: TickContext) -> RestoreObs
         if volume.name == intents.drill_volume_name(uid) and intents.DRILL_TAG in volume.metadata
     ]
     seen, name = replace(seen, volumes=volumes), intents.drill_image_name(uid)
+    if seen.memory.transport is Transport.CEPH and intents.find(seen.memory, intents.DRILL_IMAGE) is None:
+        return seen
     return if_readable(seen, lambda o: replace(o, drill_images=context.glance.images_named(name)), "image")
 
 

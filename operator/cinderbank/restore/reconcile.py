@@ -175,7 +175,7 @@ def _observe_work(seen: RestoreObserved, context: TickContext, *, cleaning: bool
         for transport in TRANSPORTS if seen.found and memory.no_ceph else ():
             seen = transport.observe(seen, context)
     if memory.transport is ceph.NAME:
-        seen = ceph.observe(seen, context)
+        seen = ceph.observe_for_job(seen, context)
     seen = with_claim_to_bind(seen, context)
     try:
         if intents.is_done(memory, intents.PIN):

@@ -27,7 +27,7 @@ The rules are evaluated from top to bottom. The first one that returns a step wi
 | queued | nothing is created yet, and other restores come first | BackOff |
 | leaving_glance | version 0.3.0 chose Glance although a device was possible | see restore.compat.glance_shortcut |
 | without_quota | the quota has no room for the new volume | Wait, BackOff; see runs.quota_steps |
-| transport | a transport was given up | ChooseTransport, Conclude(Failed) |
+| transport | a transport was given up | DeleteVolume (after a Ceph job), ChooseTransport, Conclude(Failed) |
 | given_up | something of that transport is left | its clean-up, DeleteVolume |
 | drill_stage | a drill has an image of its scratch volume | see restore.transport.glance |
 | volume_stage | otherwise | the steps of the chosen transport; then see restore.image_properties, restore.pvc.binding |
@@ -367,7 +367,10 @@ def _warnings_of(found: BackupDescription, gib: int) -> Iterator[Warned]:
 def transport(o: RestoreObserved) -> Step | None:
     if o.memory.transport or not (o.memory.no_device or o.memory.no_ceph):
         return None
-    return ChooseTransport(choose_transport(o, _found(o), target_gib(o.request, o.memory)))
+    choice = choose_transport(o, _found(o), target_gib(o.request, o.memory))
+    # A delayed Ceph job may resume the image that it has begun, so no other transport finishes that volume.
+    had_ceph_job = o.memory.transfer_attempt and not o.memory.no_device
+    return delete_volumes(o, unfinished(o) if had_ceph_job else ()) or ChooseTransport(choice)
 
 
 def _found(o: RestoreObserved) -> BackupDescription:

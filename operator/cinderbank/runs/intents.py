@@ -60,7 +60,7 @@ REPORT = "report"
 DEVICE = "device"
 MOVE = "volume-transfer"
 WRITTEN = "written"
-"""Not an effect: `resource_id` is the volume that a Job has written completely; `seen` once it was detached."""
+"""Not an effect: `resource_id` is the volume that a Job has written completely; `seen` once it is not attached."""
 _OUTSIDE_CLOUD = (BUSY, SESSION, DISCARD, PIN, UNPIN)
 
 
@@ -245,6 +245,9 @@ BACKUP_TAG = "cinderbank.io/backup-id"
 
 TEMPORARY = {"cinderbank.io/temporary": "true"}
 """On the same resources, so that one request lists those of all backups."""
+
+CREATOR_TAG = "cinderbank.io/backup-uid"
+"""On a snapshot that may be read from Ceph. The value is the uid of its VolumeBackup, which no status can change."""
 
 RESTORE_TAG = "cinderbank.io/restore-uid"
 """On the volume that a restore creates, and as a label on its PersistentVolume and claim. It stays there and shows where

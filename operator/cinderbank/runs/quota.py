@@ -6,6 +6,7 @@ Cinder counts what exists. What the runs that have begun will still create is *r
 |---|---|
 | a backup | its snapshot and its temporary volume |
 | the members of sets | each snapshot, and for all of them one volume of the largest size, at which they take turns |
+| a backup from Ceph, also in a set | only its snapshot |
 | a restore or a drill | its volume |
 
 A run begins only if it fits beside that. So one run can always end, which makes room for the next.
@@ -57,6 +58,10 @@ class Need:
     stays: bool = False
     """True for the volume of a restore, which is not given back."""
 
+    def with_volume(self, state: Part) -> Need:
+        """The need with its volume in this state, unless it needs none."""
+        return self if self.volume is Part.NONE else replace(self, volume=state)
+
 
 @dataclass(frozen=True, slots=True)
 class Shortage:
@@ -97,7 +102,7 @@ class Question:
 
     @property
     def asked(self) -> Sequence[Need]:
-        return self.members or [replace(self.standing.need, volume=Part.WANTED)]
+        return self.members or [self.standing.need.with_volume(Part.WANTED)]
 
 
 @dataclass(frozen=True, slots=True)
@@ -141,7 +146,7 @@ def shortage(
     """
     if quota is None:
         return None
-    largest_gib = max(each.size_gib for each in asked)
+    largest_gib = max((each.size_gib for each in asked if each.volume is not Part.NONE), default=0)
     if quota.per_volume_gib is not None and largest_gib > quota.per_volume_gib:
         message = f"quota {PER_VOLUME} allows {quota.per_volume_gib} GiB, and a volume of {largest_gib} GiB is needed"
         return Shortage(frozenset({PER_VOLUME}), message, passes=False)

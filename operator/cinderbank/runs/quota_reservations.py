@@ -77,7 +77,7 @@ class _Project(Generic[K]):
         """The needs of the runs that have begun. The member of a set has begun as soon as its leader has."""
         led = {member for each in self.entries.values() for member in each.standing.leads}
         return {
-            key: replace(each.need, volume=Part.LATER) if key in self.waiters else each.need
+            key: each.need.with_volume(Part.LATER) if key in self.waiters else each.need
             for key, each in self.entries.items()
             if (each.runs or (each.standing.backup_id in led and not each.standing.is_stuck))
             and key != but
@@ -184,6 +184,8 @@ class Reservations(Generic[K]):
     def _store(self, key: K, name: str, standing: Standing) -> _Project[K]:
         project = self._projects.setdefault(name, _Project())
         entry = project.entries.setdefault(key, _Entry(standing, self._ages[key]))
+        if entry.standing.need.volume is Part.NONE and standing.need.volume is not Part.NONE:
+            entry.is_granted = False  # the backup has given up Ceph, and only its snapshot was reserved
         entry.standing = standing
         is_ending = Part.LEAVING in (standing.need.snapshot, standing.need.volume)
         if is_ending or standing.is_stuck or ((standing.has_error or standing.is_queued) and not standing.has_begun):

@@ -35,7 +35,8 @@ from cinderbank.runs.quota import Shortage
 
 
 class Phase(StrEnum):
-    """The values of `status.phase`. A phase only moves forward, except for Queued. The last three never change."""
+    """The values of `status.phase`. A phase only moves forward, except for Queued and a change of the transport.
+    The last three never change."""
 
     PENDING = "Pending"
     # backup
@@ -311,7 +312,7 @@ class Observed(Record):
     can_attach: bool = False
     """True if the volume can be used as a device. Observed only until a transport is chosen."""
     ceph: tuple[CephAccess, ...] = field(default=(), kw_only=True)
-    """The Ceph clusters that may be used. Observed until another transport is chosen."""
+    """The Ceph clusters that may be used. Observed to choose the transport, and before each job."""
     runs_at_once: int = field(default=1, kw_only=True)
     no_glance: str = field(default="", kw_only=True)
     """This field and the one before it are never observed. They remain for compat/transport_choice.py and its callers."""

@@ -6,33 +6,60 @@ from dataclasses import dataclass, replace
 
 from cinderbank.backup.snapshot import available_snapshot
 from cinderbank.backup.steps import BackupMemory, BackupObserved, Incremental, StartTransfer
-from cinderbank.facts import GIB, JobFailed
-from cinderbank.ports.ceph import CHANGE_MISSED, RbdVolume
+from cinderbank.facts import GIB, JobAbsent, JobFailed, Warned
+from cinderbank.ports.ceph import CEPH_UNUSABLE, CHANGE_MISSED, RbdVolume
+from cinderbank.runs import intents
 from cinderbank.runs.rules import missing_manifest
 from cinderbank.runs.state import Transport, TransportChoice, known
 from cinderbank.runs.steps import CancelTransfer, Step, TickContext
-from cinderbank.runs.transport.ceph import ENCRYPTED, after_job, ceph_choice, with_keys, without_keys
+from cinderbank.runs.transport.ceph import ENCRYPTED, GiveUpCeph, after_job, ceph_choice, with_keys, without_keys
 
 NAME = Transport.CEPH
 _FOREIGN_SNAPSHOT = "the Ceph transport reads only snapshots that the backup has created, not spec.source.snapshotID"
 """The role `reader` can see a snapshot, but must not get its data. Creating one proves more."""
+_HAS_VOLUME = "the backup has begun with another transport"
 
 
 @dataclass(frozen=True, slots=True)
 class DistrustStamps(Step):
-    """Remember that a change was missed, so that the next attempt reads everything."""
+    """Remember that a change was missed, so that the next attempt reads everything. The intent of the attempt that
+    has found it is marked as done: the same failure of a later attempt ends the backup."""
 
     message: str
 
     def perform(self, o: BackupObserved, context: TickContext, memory: BackupMemory) -> BackupMemory:
         context.records.event(CHANGE_MISSED, f"{self.message}. This backup reads the whole volume", warning=True)
-        return replace(memory, missed_change=self.message)
+        return replace(intents.done(memory, intents.TRANSFER), missed_change=self.message)
 
 
 def observe(seen: BackupObserved, context: TickContext) -> BackupObserved:
-    is_encrypted = known(seen.memory.source or seen.source).encrypted
-    obstacle = ENCRYPTED if is_encrypted else _FOREIGN_SNAPSHOT if seen.request.snapshot_id else ""
-    return with_keys(seen, context, obstacle, writes=False)
+    return with_keys(seen, context, _obstacle(seen), writes=False)
+
+
+def _obstacle(o: BackupObserved) -> str:
+    if known(o.memory.source or o.source).encrypted:
+        return ENCRYPTED
+    if o.request.snapshot_id:
+        return _FOREIGN_SNAPSHOT
+    return _HAS_VOLUME if intents.find(o.memory, intents.VOLUME) else ""
+
+
+def observe_for_job(seen: BackupObserved, context: TickContext) -> BackupObserved:
+    """Adds the keys and the snapshots that they may be used for, if a job has yet to start."""
+    if not isinstance(seen.transfer, JobAbsent) or (seen.bank is not None and seen.bank.manifest):
+        return seen
+    seen = observe(seen, context)
+    if not seen.ceph or not any(each.status == "available" for each in seen.snapshots):
+        return seen
+    # `snapshots` were found by an id from the status, and perhaps with the credentials of another backup.
+    own = context.cinder.snapshots_tagged(intents.CREATOR_TAG, seen.identity.uid)
+    return replace(seen, own_snapshot_ids=frozenset(each.id for each in own))
+
+
+def job_has_snapshot(o: BackupObserved) -> bool:
+    """True if Cinder need not be asked for the snapshot, because the job notices if it is deleted."""
+    has_job = o.memory.transport is NAME and not isinstance(o.transfer, JobAbsent)
+    return has_job and o.memory.snapshot_taken_at is not None
 
 
 def choose(o: BackupObserved) -> TransportChoice | None:
@@ -40,9 +67,14 @@ def choose(o: BackupObserved) -> TransportChoice | None:
 
 
 def prepare(o: BackupObserved) -> Step:
-    snapshot = without_keys(o) or missing_manifest(o) or available_snapshot(o)
+    snapshot = missing_manifest(o) or without_keys(o) or available_snapshot(o)
     if isinstance(snapshot, Step):
         return snapshot
+    if snapshot.id not in o.own_snapshot_ids or snapshot.volume_id != known(o.memory.source).id:
+        message = (
+            f"Cinder does not show that this backup has taken snapshot {snapshot.id} of its unencrypted source volume"
+        )
+        return GiveUpCeph(Warned(CEPH_UNUSABLE, message))
     reads_everything = o.memory.missed_change is not None or o.request.incremental is Incremental.FULL
     return StartTransfer(RbdVolume(snapshot.volume_id, snapshot.size_gib * GIB, o.ceph, snapshot.id, reads_everything))
 
@@ -50,7 +82,10 @@ def prepare(o: BackupObserved) -> Step:
 def check_job(o: BackupObserved) -> Step | None:
     job = o.transfer
     if isinstance(job, JobFailed) and job.reason == CHANGE_MISSED:
-        return DistrustStamps(job.message) if o.memory.missed_change is None else CancelTransfer()
+        if o.memory.missed_change is None:
+            return DistrustStamps(job.message)
+        if intents.is_done(o.memory, intents.TRANSFER):
+            return CancelTransfer()
     return after_job(o)
 
 

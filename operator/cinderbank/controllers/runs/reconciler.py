@@ -391,10 +391,29 @@ class BackupReconciler(Reconciler):
     def __init__(self, context: Context) -> None:
         super().__init__(context)
         self._homes: dict[str, Home | None] = {}
+        self._counted: dict[str, tuple[int, int, int]] = {}
+        """The attempt of each backup, and how many of its read and stored bytes the metrics include."""
 
     def forget(self, key: Key) -> None:
         self._homes.pop(key.uid, None)
+        self._counted.pop(key.uid, None)
         super().forget(key)
+
+    def _measure(self, key: Key, before: Memory, result: TickResult, started_at: float) -> None:
+        super()._measure(key, before, result, started_at)
+        metrics, after, progress = self._context.metrics, cast(BackupMemory, result.memory), result.report.progress
+        if after.missed_change != cast(BackupMemory, before).missed_change:
+            metrics.missed_changes.inc()
+        if progress is None or after.outcome is not None:
+            return  # the commit record repeats the figures of the job, or has those of an adopted backup
+        attempt, old_read, old_stored = self._counted.get(key.uid, (0, 0, 0))
+        if attempt != before.transfer_attempt:
+            old_read = old_stored = 0
+        read = (progress.bytes_read or 0) if before.transport is Transport.CEPH else progress.bytes_processed
+        read, stored = max(read, old_read), max(progress.bytes_stored, old_stored)
+        metrics.read_bytes.inc(read - old_read)
+        metrics.stored_bytes.inc(stored - old_stored)
+        self._counted[key.uid] = before.transfer_attempt, read, stored
 
     def recalled(self, key: Key, raw: Raw, spec: VolumeBackupSpec, memory: BackupMemory) -> dict[str, Any]:
         bank = self._opened[key.uid][1]

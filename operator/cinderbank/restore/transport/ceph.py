@@ -7,7 +7,7 @@ A drill compares its volume in a second job.
 
 from __future__ import annotations
 
-from cinderbank.facts import ENCRYPTION_TAG, GIB, VolumeFacts, Warned
+from cinderbank.facts import ENCRYPTION_TAG, GIB, JobAbsent, VolumeFacts, Warned
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.ports.ceph import CEPH_UNUSABLE, RbdVolume
 from cinderbank.restore.new_volume import create_volume, wanted_volume
@@ -15,7 +15,7 @@ from cinderbank.restore.steps import CreateVolume, RestoreObserved
 from cinderbank.restore.transport.direct import finish_volume, job_step
 from cinderbank.restore.unfinished import as_unfinished, unfinished
 from cinderbank.runs import intents
-from cinderbank.runs.rules import settling
+from cinderbank.runs.rules import USELESS_VOLUME, first_usable, settling
 from cinderbank.runs.state import Transport, TransportChoice
 from cinderbank.runs.steps import Step, TickContext
 from cinderbank.runs.transport.ceph import ENCRYPTED, GiveUpCeph, after_job, ceph_choice, with_keys, without_keys
@@ -27,6 +27,15 @@ def observe(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
     found = seen.found
     is_encrypted = found is not None and (found.encryption is not None or ENCRYPTION_TAG in found.tags)
     return with_keys(seen, context, ENCRYPTED if is_encrypted else "", writes=True)
+
+
+def observe_for_job(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
+    """Adds the keys if a job has yet to start. The job that compares gets those that can only read."""
+    volume = first_usable(seen.volumes, USELESS_VOLUME)
+    is_written = volume is not None and intents.is_for(seen.memory, intents.WRITTEN, volume.id)
+    if not isinstance(seen.transfer, JobAbsent) or (is_written and not seen.request.drill):
+        return seen
+    return with_keys(seen, context, "", writes=not is_written)
 
 
 def choose(o: RestoreObserved, found: BackupDescription, gib: int) -> TransportChoice | None:
@@ -50,6 +59,8 @@ def clean_up(o: RestoreObserved) -> Step | None:
 
 
 def _image_of(o: RestoreObserved, volume: VolumeFacts) -> RbdVolume | Step:
+    if volume.id in o.moved:  # the cloud of nodesCloudName has listed it, and the keys were not granted for that cloud
+        return GiveUpCeph(Warned(CEPH_UNUSABLE, f"volume {volume.id} is not in the project of the cloud credentials"))
     if volume.encrypted:
         return GiveUpCeph(Warned(CEPH_UNUSABLE, ENCRYPTED))
     if volume.status != "available":

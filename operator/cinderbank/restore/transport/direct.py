@@ -20,6 +20,7 @@ from cinderbank.restore.steps import (
 )
 from cinderbank.runs import intents
 from cinderbank.runs.intents import UNFINISHED
+from cinderbank.runs.state import Transport
 from cinderbank.runs.steps import CancelTransfer, Effect, Step, TickContext
 
 
@@ -32,6 +33,8 @@ class ProveVolume(Step):
 
     def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
         memory = intents.begun(memory, intents.WRITTEN, o.now, creates=False)
+        if memory.transport is Transport.CEPH:
+            memory = intents.done(memory, intents.WRITTEN)  # there is nothing to detach
         return replace(intents.answered(memory, intents.WRITTEN, self.volume_id), lost=self.lost)
 
 

@@ -2,7 +2,7 @@
 
 Only the job connects to Ceph. If it cannot use the image, `Memory.no_ceph` says why, and the transport is chosen again:
 Auto continues with Device or Glance, and Ceph fails. The keys are requested again before each job, because others may
-have written the status that says Ceph.
+have written the status that says Ceph. A job that is running keeps its key.
 """
 
 from __future__ import annotations
@@ -19,18 +19,15 @@ from cinderbank.runs.steps import Effect, Step, TickContext
 
 ENCRYPTED = "the Ceph transport is not used for volumes that Cinder encrypts"
 _NOT_CONFIGURED = Warned(CEPH_NOT_ALLOWED, "no Ceph cluster is configured (docs/ceph.md)")
-_MAY_BE_LIBRBD = frozenset({"NoProgress", "OutOfMemory", "TransferDied"})
+_MAY_BE_LIBRBD = frozenset({Retryable.default_reason, "InternalError", "NoProgress", "OutOfMemory", "TransferDied"})
 """If the last attempt has failed like this, another transport may still succeed."""
 
 
 def with_keys(seen: L, context: TickContext, obstacle: str, *, writes: bool) -> L:
     """Adds the keys, or why there are none. `obstacle` says why Ceph does not suit this backup or restore, if so."""
     memory = seen.memory
-    is_wanted = seen.request.transport in (Transport.AUTO, Transport.CEPH) and memory.transport in (
-        None,
-        Transport.CEPH,
-    )
-    if not is_wanted or memory.no_ceph or context.ceph is None:
+    is_allowed = seen.request.transport in (Transport.AUTO, Transport.CEPH)
+    if not is_allowed or memory.transport not in (None, Transport.CEPH) or memory.no_ceph or context.ceph is None:
         return seen
     try:
         clusters = context.ceph(writes)
