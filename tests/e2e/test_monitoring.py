@@ -28,7 +28,7 @@ from tests.stage.docs import shell
 from tests.stage.namespace import GROUP, Namespace, Object, condition
 from tests.stage.operator_process import ROOT, OperatorProcess
 from tests.stage.prometheus import DASHBOARD, QUERIES, RULES, Prometheus
-from tests.stage.site import CREDENTIALS, OPERATOR_NAMESPACE, Site, Stage, backup, secret
+from tests.stage.site import CREDENTIALS, OPERATOR_NAMESPACE, Site, Stage, backup
 
 pytestmark = pytest.mark.timeout(3600)
 
@@ -270,7 +270,7 @@ def test_the_stamps_are_wrong(
 ) -> None:
     """The jobs run from a copy of the code whose stamps say that the volume is empty."""
     site, settings = stage.site("a"), monitored.operator.settings  # only this cloud has its volumes in Ceph
-    home.apply(secret("openstack", {"clouds.yaml": site.cloud.clouds_yaml}))
+    home.secret("openstack", {"clouds.yaml": site.cloud.clouds_yaml})
     shutil.copytree(ROOT / "operator/cinderbank", tmp_path / "cinderbank")
     with open(tmp_path / "cinderbank/ceph/object_versions.py", "a") as module:
         module.write("chunk_stamps = lambda image, geometry: iter([HOLE] * geometry.chunk_count)\n")
