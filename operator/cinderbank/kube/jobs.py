@@ -201,7 +201,7 @@ class KubeJobs:
             if (secret := self._api.get(path)) is None:
                 return
             content = b64decode(secret["data"]["job.json"])
-            seen.secrets.update(Job.model_validate_json(content).access.secrets())
+            seen.secrets.update(Job.model_validate_json(content).secrets())
             if file := renewed_file(content, access):
                 self._api.merge_patch(path, {"data": {"job.json": b64encode(file).decode()}})
             seen.offered = Job.model_validate_json(file or content).access
@@ -336,10 +336,10 @@ class KubeJobs:
             if volume_in(request):
                 access = replace(access, cloud=None)
             job = self._api.create(self._path("jobs"), body)
-            self._seen[key] = _Seen(job["metadata"]["uid"], self._clock(), offered=access, secrets={*access.secrets()})
-            file = Job(request=request, access=access).model_dump_json().encode()
+            file = Job(request=request, access=access)
+            self._seen[key] = _Seen(job["metadata"]["uid"], self._clock(), offered=access, secrets={*file.secrets()})
             try:
-                self._api.create(self._path("secrets"), _secret(job, secret, file))
+                self._api.create(self._path("secrets"), _secret(job, secret, file.model_dump_json().encode()))
             except CinderbankError:
                 with suppress(CinderbankError):  # if this fails, `observe` finds the Job without its Secret
                     self._delete(job)
