@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: fd93f2a283f1666a
+    cinderbank.io/schema-hash: beae2bc8875f97ef
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -743,10 +743,10 @@ spec:
               phase:
                 description: Current phase. A backup goes through Pending, Snapshotting, Cloning, Imaging,
                   Transferring, Committing and CleaningUp. A restore goes through Pending, Transferring,
-                  CreatingVolume and CleaningUp, and a drill also through Imaging and Comparing. The Device
-                  transport skips Imaging, and has CreatingVolume before Transferring. Queued means waiting
-                  for a free transfer slot. The final phase is Completed, Failed or Canceled, and can
-                  only change to Deleting.
+                  CreatingVolume and CleaningUp, and a drill also through Imaging and Comparing. The Ceph
+                  and Device transports skip Imaging, and have CreatingVolume before Transferring. Ceph
+                  also skips Cloning. Queued means waiting for a free transfer slot. The final phase is
+                  Completed, Failed or Canceled, and can only change to Deleting.
                 type: string
                 enum:
                 - Pending
