@@ -31,6 +31,7 @@ nav:
   - Encrypt backups: encryption.md
   - Make backups immutable: locks.md
   - Copy to another bank: copies.md
+  - Back up directly from Ceph: ceph.md
   - Use GitOps: gitops.md
 - How to back up:
   - Schedules and retention: policies.md
@@ -151,3 +152,4 @@ nav:
     - adr/0045-pvcs-that-a-controller-must-find.md
     - adr/0046-diverged-volumes.md
     - adr/0047-layout-and-compatibility.md
+    - adr/0048-ceph-object-versions.md
