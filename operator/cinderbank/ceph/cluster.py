@@ -41,6 +41,8 @@ def translated(action: str) -> Iterator[None]:
         if error.errno in _REFUSALS:
             message += "; check ceph.conf, the key and its capabilities (docs/ceph.md)"
             raise Unsupported(message, reason=CEPH_UNUSABLE) from error
+        if error.errno == errno.ETIMEDOUT:
+            message += "; check Ceph's health, and that its monitors and OSDs can be reached (docs/ceph.md)"
         raise Unavailable(message, reason=CEPH_UNAVAILABLE) from error
 
 

@@ -14,7 +14,7 @@ from cinderbank.bank.store.interface import Buffer
 from cinderbank.ceph.cluster import connect, open_pool, translated
 from cinderbank.ceph.library import ExtentCallback, ImageInfo, LinkedImage, SnapshotSpec, Watcher, call
 from cinderbank.errors import CinderbankError, Unavailable, Unsupported
-from cinderbank.ports.ceph import CEPH_UNAVAILABLE, CEPH_UNUSABLE, RbdVolume
+from cinderbank.ports.ceph import CEPH_UNAVAILABLE, CEPH_UNUSABLE, CephAccess, RbdVolume
 
 _LAYERING, _EXCLUSIVE_LOCK, _OBJECT_MAP, _FAST_DIFF, _DEEP_FLATTEN, _OPERATIONS = 1, 4, 8, 16, 32, 256
 _NON_PRIMARY = 1024
@@ -34,8 +34,8 @@ class Layout:
     object_prefix: str
     """Contains the id of the image."""
     object_bytes: int
-    parent: str
-    """The snapshot that it is a clone of, by ids; empty if none."""
+    ancestors: tuple[str, ...]
+    """The snapshot that it is a clone of, then the parent of that one, and so on, by ids."""
     overlap_bytes: int
     """Below this offset, an object that does not exist has the data of the parent."""
     is_standard: bool
@@ -60,7 +60,7 @@ class Image:
                 pool_id=call("rbd_get_data_pool_id", handle),
                 object_prefix=_text("rbd_get_block_name_prefix", handle),
                 object_bytes=info.obj_size,
-                parent=self._parent(),
+                ancestors=_ancestors(cluster, handle),
                 overlap_bytes=self._number("rbd_get_overlap"),
                 # Images of format 1 have no features, and name their objects differently.
                 is_standard=bool(self._features & _LAYERING) and not self._features & ~_TESTED_FEATURES,
@@ -75,17 +75,6 @@ class Image:
         number = c_uint64()
         call(function, self._handle, *arguments, byref(number))
         return number.value
-
-    def _parent(self) -> str:
-        image, snapshot = LinkedImage(), SnapshotSpec()
-        try:
-            call("rbd_get_parent", self._handle, byref(image), byref(snapshot))
-        except FileNotFoundError:
-            return ""
-        parent = f"{image.pool_id}/{image.image_id.decode()}@{snapshot.id}"
-        call("rbd_linked_image_spec_cleanup", byref(image))
-        call("rbd_snap_spec_cleanup", byref(snapshot))
-        return parent
 
     def read(self, offset: int, length: int) -> memoryview:
         buffer = np.empty(length, np.uint8)
@@ -105,12 +94,18 @@ class Image:
             call("rbd_flush", self._handle)
 
     def require_unchanged(self) -> None:
-        """Raise unless the snapshot still exists with the same parent. Ceph tells a read-only client nothing when either
-        is deleted, and its reads then return other data without an error."""
+        """Raise unless the snapshot still exists with the same ancestors. Ceph tells a read-only client nothing when one
+        of them is deleted, and its reads then return other data without an error."""
         with ExitStack() as opened:
-            again = _open(opened, self.cluster, self._pool, self._volume, writes=False)
-            if again is None or (again.snapshot_number, again.layout) != (self.snapshot_number, self.layout):
-                raise Unavailable(f"{self.name} was deleted or flattened while it was read", reason=CEPH_UNAVAILABLE)
+            self.reopen(opened)
+
+    def reopen(self, opened: ExitStack) -> Image:
+        """Open the snapshot a second time, until `opened` ends. Raises as `require_unchanged`."""
+        again = _open(opened, self.cluster, self._pool, self._volume, writes=False)
+        if again is None or (again.snapshot_number, again.layout) != (self.snapshot_number, self.layout):
+            message = f"{self.name} or an image that it is a clone of was deleted or flattened while it was read"
+            raise Unavailable(message, reason=CEPH_UNAVAILABLE)
+        return again
 
     def has_data(self) -> bool:
         """True if any object of the image or of its parent exists."""
@@ -120,7 +115,7 @@ class Image:
                 call("rbd_diff_iterate2", self._handle, None, 0, self.size_bytes, 1, 1, stop_at_data, None)
             except FileExistsError:
                 return True
-        return bool(self.layout.parent)
+        return bool(self.layout.ancestors)
 
     def has_other_clients(self) -> bool:
         """True if another client has the image open for writing. One that has died counts for 30 seconds more."""
@@ -155,28 +150,40 @@ class Image:
 
 @contextmanager
 def open_image(volume: RbdVolume, *, writes: bool = False) -> Iterator[Image]:
-    """Open the image in the first cluster and pool that has it. Raises Unsupported (CephUnusable) if none has, or the
-    error of the first one that could not be searched."""
+    """Open the image in the first cluster and pool that has it. If none has, raises Unsupported (CephUnusable), or
+    Unavailable if one of them may answer later."""
     errors: list[CinderbankError] = []
     for access in volume.clusters:
         with ExitStack() as opened:
-            try:
-                cluster = opened.enter_context(connect(access))
-                pools = (opened.enter_context(open_pool(cluster, name)) for name in access.pools)
-                image = next(
-                    filter(None, (_open(opened, cluster, pool, volume, writes=writes) for pool in pools)), None
-                )
-            except CinderbankError as error:
-                errors.append(error)
-                continue
-            if image is not None:
-                yield image
+            if image := _search(opened, access, volume, errors, writes=writes):
+                # An ancestor may have been flattened after librbd opened it and before it was listed.
+                yield image.reopen(opened) if volume.snapshot_id and image.layout.ancestors else image
                 return
     searched = ", ".join(f"{pool} of {access.name}" for access in volume.clusters for pool in access.pools)
-    message = (
+    message = "; ".join(error.message for error in errors) or (
         f"{_name(volume)} is not in the Ceph pools ({searched}): the volume is on another back end, or was migrated"
     )
-    raise errors[0] if errors else Unsupported(message, reason=CEPH_UNUSABLE)
+    if any(isinstance(error, Unavailable) for error in errors):
+        raise Unavailable(message, reason=CEPH_UNAVAILABLE)
+    raise Unsupported(message, reason=CEPH_UNUSABLE)
+
+
+def _search(
+    opened: ExitStack, access: CephAccess, volume: RbdVolume, errors: list[CinderbankError], *, writes: bool
+) -> Image | None:
+    """Search one cluster, and append to `errors` instead of raising. A timeout ends the search."""
+    try:
+        cluster = opened.enter_context(connect(access))
+        for name in access.pools:
+            try:
+                pool = opened.enter_context(open_pool(cluster, name))
+                if image := _open(opened, cluster, pool, volume, writes=writes):
+                    return image
+            except Unsupported as error:
+                errors.append(error)
+    except CinderbankError as error:
+        errors.append(error)
+    return None
 
 
 def _open(opened: ExitStack, cluster: c_void_p, pool: c_void_p, volume: RbdVolume, *, writes: bool) -> Image | None:
@@ -188,6 +195,23 @@ def _open(opened: ExitStack, cluster: c_void_p, pool: c_void_p, volume: RbdVolum
             return None
     opened.callback(_close, handle)
     return Image(cluster, pool, handle, volume)
+
+
+def _ancestors(cluster: c_void_p, child: c_void_p) -> tuple[str, ...]:
+    image, snapshot, parent = LinkedImage(), SnapshotSpec(), c_void_p()
+    try:
+        call("rbd_get_parent", child, byref(image), byref(snapshot))
+    except FileNotFoundError:
+        return ()
+    with ExitStack() as opened:
+        opened.callback(call, "rbd_linked_image_spec_cleanup", byref(image))
+        opened.callback(call, "rbd_snap_spec_cleanup", byref(snapshot))
+        pool = opened.enter_context(open_pool(cluster, image.pool_id))
+        # An image or a snapshot in the trash can be opened only by its id.
+        call("rbd_open_by_id_read_only", pool, image.image_id, byref(parent), None)
+        opened.callback(_close, parent)
+        call("rbd_snap_set_by_id", parent, snapshot.id)
+        return (f"{image.pool_id}/{image.image_id.decode()}@{snapshot.id}", *_ancestors(cluster, parent))
 
 
 def _close(handle: c_void_p) -> None:

@@ -55,6 +55,7 @@ class Watcher(Structure):
 ExtentCallback = ctypes.CFUNCTYPE(c_int, c_uint64, c_size_t, c_int, c_void_p)
 
 _SIGNATURES: dict[str, tuple[Any, ...]] = {
+    "rados_version": (None, c_void_p, c_void_p, c_void_p),
     "rados_create2": (c_int, c_void_p, c_char_p, c_char_p, c_uint64),
     "rados_conf_read_file": (c_int, c_void_p, c_char_p),
     "rados_conf_set": (c_int, c_void_p, c_char_p, c_char_p),
@@ -66,6 +67,8 @@ _SIGNATURES: dict[str, tuple[Any, ...]] = {
     "rados_ioctx_create2": (c_int, c_void_p, c_int64, c_void_p),
     "rados_ioctx_destroy": (None, c_void_p),
     "rados_ioctx_snap_set_read": (None, c_void_p, c_uint64),
+    "rados_exec": (c_int, c_void_p, c_char_p, c_char_p, c_char_p, c_char_p, c_size_t, c_char_p, c_size_t),
+    "rados_remove": (c_int, c_void_p, c_char_p),
     "rados_aio_create_completion2": (c_int, c_void_p, c_void_p, c_void_p),
     "rados_aio_stat": (c_int, c_void_p, c_char_p, c_void_p, c_void_p, c_void_p),
     "rados_aio_wait_for_complete": (c_int, c_void_p),
@@ -74,6 +77,8 @@ _SIGNATURES: dict[str, tuple[Any, ...]] = {
     "rados_aio_release": (None, c_void_p),
     "rbd_open": (c_int, c_void_p, c_char_p, c_void_p, c_char_p),
     "rbd_open_read_only": (c_int, c_void_p, c_char_p, c_void_p, c_char_p),
+    "rbd_open_by_id_read_only": (c_int, c_void_p, c_char_p, c_void_p, c_char_p),
+    "rbd_snap_set_by_id": (c_int, c_void_p, c_uint64),
     "rbd_close": (c_int, c_void_p),
     "rbd_stat": (c_int, c_void_p, c_void_p, c_size_t),
     "rbd_get_features": (c_int, c_void_p, c_void_p),

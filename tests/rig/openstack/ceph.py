@@ -19,8 +19,8 @@ from tests.rig.service import Service, ServiceFailed
 if TYPE_CHECKING:
     from tests.rig.rig import Rig
 
-OSD_BYTES = 64 * 1024**3
-"""Enough for the benchmarks. The file is sparse, but does not shrink when data is deleted."""
+OSD_BYTES = 32 * 1024**3
+"""The benchmarks hold up to 19 GiB at once. The file is sparse, but never shrinks, so it may take this much disk."""
 RADOSGW = "ceph-radosgw"
 RADOSGW_USER = "bank"
 
@@ -53,8 +53,10 @@ def client_files(rig: Rig, site: str) -> dict[str, str]:
     reads = ", ".join(f"profile rbd-read-only pool={name}" for name in (pool(site), image_pool(site)))
     return {
         "ceph.conf": f"[global]\nmon_host = {_monitor_addresses(rig)}\n",
-        "read.keyring": _keyring(rig, f"client.cinderbank-read-{site}", "profile rbd", reads),
-        "write.keyring": _keyring(rig, f"client.cinderbank-write-{site}", "profile rbd", f"profile rbd pool={pool(site)}"),
+        "read.keyring": _keyring(rig, f"client.cinderbank-read-{site}", "allow r", reads),
+        "write.keyring": _keyring(
+            rig, f"client.cinderbank-write-{site}", "profile rbd", f"profile rbd pool={pool(site)}"
+        ),
     }
 
 

@@ -63,8 +63,6 @@ def write_disk(
         """Returns true if the chunk is lost."""
         plain: Buffer = b""
         parts, is_lost = 0 if entry is None else entry.allocation, entry is None
-        if disk.starts_as_zeros and (index >= geometry.chunk_count or (entry is not None and entry.is_hole)):
-            return False
         if resumes or not (disk.starts_as_zeros or parts == ALL_ALLOCATED):
             found = disk.read(index)
             if resumes and entry is not None and not entry.is_hole and digest(found) == entry.hash:
@@ -83,9 +81,10 @@ def write_disk(
                 disk.write(index, plain, parts)
         return is_lost
 
-    lost = _each_chunk(write, reader.entries_left() if salvage else reader.entries(), reader, meter)
+    entries = reader.entries_left() if salvage else reader.entries()
+    lost = _each_chunk(write, entries, reader, meter, skips_holes=disk.starts_as_zeros)
     behind = range(geometry.chunk_count, -(-size_bytes // geometry.chunk_bytes))
-    for _ in _in_order(write, ((index, None) for index in behind), reader):
+    for _ in behind if disk.starts_as_zeros else _in_order(write, ((index, None) for index in behind), reader):
         meter.add(geometry.chunk_bytes, zero=geometry.chunk_bytes)
     disk.flush()
     return lost
@@ -110,11 +109,16 @@ Work = Callable[[int, Entry | None], bool]
 
 
 def _each_chunk(
-    work: Work, entries: Iterable[Entry | None], reader: BackupReader, meter: ProgressMeter
+    work: Work,
+    entries: Iterable[Entry | None],
+    reader: BackupReader,
+    meter: ProgressMeter,
+    *,
+    skips_holes: bool = False,
 ) -> LostRanges | None:
     """Return the ranges of the chunks for which `work` is true."""
     ranges = RangeCollector()
-    for index, (entry, is_marked) in enumerate(_in_order(work, enumerate(entries), reader)):
+    for index, (entry, is_marked) in enumerate(_in_order(work, enumerate(entries), reader, skips_holes=skips_holes)):
         length = reader.geometry.chunk_length(index)
         meter.add(length, zero=length if entry is None or entry.is_hole else 0)
         ranges.add(length, is_marked)
@@ -122,14 +126,17 @@ def _each_chunk(
 
 
 def _in_order(
-    work: Work, chunks: Iterable[tuple[int, Entry | None]], reader: BackupReader
+    work: Work, chunks: Iterable[tuple[int, Entry | None]], reader: BackupReader, *, skips_holes: bool = False
 ) -> Iterator[tuple[Entry | None, bool]]:
     """Work on several chunks at once, and yield the results in order. No thread runs any more when it raises."""
     chunk_bytes, waiting = reader.geometry.chunk_bytes, deque[tuple[Entry | None, Future[bool]]]()
     least = limits_for(chunk_bytes).in_flight
+    skipped: Future[bool] = Future()
+    skipped.set_result(False)
     with reader.flight(least, reserved_bytes=least * chunk_bytes) as flight:
         for index, entry in chunks:
-            waiting.append((entry, flight.submit(work, index, entry)))
+            is_skipped = skips_holes and entry is not None and entry.is_hole
+            waiting.append((entry, skipped if is_skipped else flight.submit(work, index, entry)))
             # One slow chunk does not stop the others, but one that has failed does.
             while waiting and (flight.has_failed or waiting[0][1].done() or len(waiting) > MOST_WAITING):
                 oldest, result = waiting.popleft()

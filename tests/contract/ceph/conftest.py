@@ -1,0 +1,29 @@
+"""Gives each module its own pools and keys in the rig's Ceph, and each test a bank."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+
+from tests.contract.ceph.backups import Backups
+from tests.contract.ceph.images import Pools, own_pools
+from tests.stage.required import missing, required_rig
+
+
+@pytest.fixture(scope="module")
+def pools(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Pools]:
+    rig = required_rig()
+    if not rig.supervisor.is_running("ceph-osd"):
+        missing("Ceph is not up: python3 -m tests.rig up --only ceph")
+    with own_pools(rig, tmp_path_factory.mktemp("ceph")) as created:
+        yield created
+
+
+@pytest.fixture
+def backups(tmp_path: Path) -> Iterator[Backups]:
+    created = Backups(tmp_path)
+    with closing(created.store):
+        yield created
