@@ -7,6 +7,7 @@ objects at the end.
 """
 
 import hashlib
+import inspect
 import pickle
 import sys
 from datetime import timedelta
@@ -20,8 +21,10 @@ from tests.fakes.object_store import MemoryStore
 
 
 def content(reader):
+    needs_envelope = "envelope" in inspect.signature(reader.read_chunk).parameters  # version 0.1.0
+    more = [reader.envelope()] if needs_envelope else []
     for entry in reader.entries():
-        yield bytes(reader.geometry.chunk_length(entry.index) if entry.is_hole else reader.read_chunk(entry))
+        yield bytes(reader.geometry.chunk_length(entry.index) if entry.is_hole else reader.read_chunk(entry, *more))
 
 
 def check(bank):
