@@ -30,6 +30,7 @@ from cinderbank.facts import (
     VolumeId,
     Warned,
 )
+from cinderbank.kube.status_writer import apply_status
 from cinderbank.restore.placement import Placement, Plan, Why
 from cinderbank.restore.steps import RestoreMemory
 from cinderbank.runs.state import Intent, LastError, Memory, Outcome, Phase, Report, Temporary, Transport
@@ -520,6 +521,15 @@ def test_status_by_server_side_apply_replaces_the_default(cluster: Cluster, name
         status = VolumeBackupStatus.of(memory, report, None, 1, NOW).dump()
         namespace.run(*words, stdin=json.dumps({**identity, "status": status}))
         assert cluster.request("GET", path_of(namespace, body))["status"] == status
+
+
+def test_the_operator_clears_a_field_that_someone_else_has_written(cluster, namespace, api):
+    body = backup()
+    create(cluster, namespace, body)
+    edited = api.merge_patch(f"{path_of(namespace, body)}/status", {"status": {"transport": "Ceph"}})
+    assert edited["status"]["transport"] == "Ceph"
+    status = VolumeBackupStatus.of(BackupMemory(backup_id=BACKUP), REPORT, None, 1, NOW).dump()
+    assert apply_status(api, edited, status)["status"] == status
 
 
 def test_a_final_phase_never_changes(cluster: Cluster, namespace: Namespace) -> None:

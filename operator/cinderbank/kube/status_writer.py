@@ -52,7 +52,18 @@ def apply_status(api: KubeApi, target: Mapping[str, Any], status: Mapping[str, A
     body = {"apiVersion": API_VERSION, "kind": target["kind"], "metadata": metadata, "status": status}
     # always /status: an apply on the main resource would create an object that is gone
     path = object_path(target["kind"], metadata["namespace"], metadata["name"])
-    return api.apply(f"{path}/status", body, FIELD_MANAGER)
+    answer = api.apply(f"{path}/status", body, FIELD_MANAGER)
+    # An apply cannot remove what someone else has written, so the step that clears such a field would repeat for ever.
+    if foreign := _owned_fields(answer) - status.keys():
+        version = {"resourceVersion": answer["metadata"]["resourceVersion"]}
+        return api.merge_patch(f"{path}/status", {"metadata": version, "status": dict.fromkeys(foreign)})
+    return answer
+
+
+def _owned_fields(raw: Mapping[str, Any]) -> set[str]:
+    """The fields of the status that any field manager owns."""
+    owned = (each.get("fieldsV1", {}).get("f:status", {}) for each in raw["metadata"].get("managedFields", ()))
+    return {name.removeprefix("f:") for names in owned for name in names} & raw.get("status", {}).keys()
 
 
 def remove_finalizer(api: KubeApi, target: Mapping[str, Any]) -> dict[str, Any]:
