@@ -34,6 +34,7 @@ WITHOUT_RIG = {
     "interleavings": pytest(
         "-n", "auto", "tests/crash/bank/test_interleaving.py", "tests/crash/bank/test_one_object_lost.py"
     ),
+    "sweeps": ["-m", "tests.rings", "sweeps"],
     "releases": pytest("tests/unit/bank/test_earlier_releases.py"),
     "life": pytest("-n", "auto", "tests/life"),
     "memory": pytest("tests/unit/transfer/test_memory.py"),
@@ -107,7 +108,9 @@ def main(chosen: list[str]) -> int:
         started = time.monotonic()
         own = {"CINDERBANK_NIGHTLY_PART": name} if name in SIDE_BY_SIDE else {}
         code = run("-m", "tests.rig", "up") if name in ALONE else 0
-        has_passed = not code and rings.run(name, [sys.executable, *PARTS[name]], failures, environment | own)
+        # The sweeps keep their usual sizes, because other parts run the larger ones.
+        variables = None if name == "sweeps" else environment | own
+        has_passed = not code and rings.run(name, [sys.executable, *PARTS[name]], failures, variables)
         return name, not has_passed, time.monotonic() - started
 
     names = [name for name in PARTS if name in chosen or not chosen]

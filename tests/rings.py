@@ -23,7 +23,7 @@ from pathlib import Path
 if not __package__:  # started as a script
     sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
-from tests.tiers import SELECTIONS, TIERS
+from tests.tiers import GROUPS, SELECTIONS, TIERS
 
 ROOT = Path(__file__).resolve().parent.parent
 BIN = Path(sys.executable).parent
@@ -119,7 +119,7 @@ def built_meanwhile() -> Iterator[None]:
 
 def main(chosen: list[str]) -> int:
     """Exit code 0 when everything that was chosen passed, 1 when not, 2 when it cannot run."""
-    names = [name for each in chosen or TIERS for name in TIERS.get(each, (each,))]
+    names = [name for each in chosen or TIERS for name in GROUPS.get(each, (each,))]
     unknown = [name for name in names if name not in RINGS]
     if unknown:
         print(f"no such ring: {', '.join(unknown)}; there are {', '.join(RINGS)}", file=sys.stderr)

@@ -11,6 +11,8 @@ TIERS = {
     "real": ("rig", "integration", "contract", "e2e", "e2e-alone", "pods", "sweeps", "rights"),
 }
 """`make test` and `make test-real`. The third tier is `make nightly`, for the tests with the mark `nightly`."""
+GROUPS = TIERS | {"services": tuple(name for name in TIERS["real"] if name != "sweeps")}
+"""What RINGS= accepts besides single rings. CI runs `services`, and leaves the sweeps to `make nightly`."""
 
 
 @dataclass(frozen=True)
