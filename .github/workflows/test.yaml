@@ -43,7 +43,8 @@ jobs:
             apt-get update -qq
             apt-get install -qq --no-install-recommends ca-certificates git make procps python3 python3-venv
             git config --global --add safe.directory "*"
-            exec .ci/run'
+            .ci/run
+            exec make test RINGS=sweeps'
     - if: failure()
       run: sudo tar --create --gzip --ignore-failed-read --file rig-logs.tar.gz .rig/log
     - if: failure()
