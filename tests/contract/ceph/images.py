@@ -15,6 +15,7 @@ from cinderbank.ceph.credentials import read_access
 from cinderbank.facts import SnapshotId, VolumeId
 from cinderbank.ports.ceph import CephAccess, RbdVolume
 from tests.rig.openstack import ceph
+from tests.rig.paths import CLONE
 from tests.rig.rig import Rig
 
 ORDER = 16
@@ -33,7 +34,7 @@ class Pools:
     process: subprocess.Popen[bytes]
 
     def admin(self, function: str, *arguments: object, **options: object) -> Any:
-        """Calls a function of admin.py."""
+        """Calls a function of rig_ceph_admin.py."""
         assert self.process.stdin and self.process.stdout
         pickle.dump((function, arguments, options), self.process.stdin, protocol=5)
         self.process.stdin.flush()
@@ -97,7 +98,7 @@ def own_pools(rig: Rig, folder: Path) -> Iterator[Pools]:
         read_access("rig", folder / "ceph.conf", folder / f"{kind}.keyring", [ceph.pool(site)])
         for kind in ("read", "write")
     )
-    command = ["/usr/bin/python3", "-I", Path(__file__).with_name("admin.py"), ceph.settings(rig)]
+    command = ["/usr/bin/python3", "-I", CLONE / "tests/rig/openstack/drivers/rig_ceph_admin.py", ceph.settings(rig)]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process, ExitStack() as undo:
         undo.callback(process.kill)
         pools = Pools(ceph.pool(site), ceph.image_pool(site), reader, writer, process)

@@ -203,7 +203,7 @@ def test_fields_of_a_newer_release_are_dropped() -> None:
         (backup(deletionPolicy="Drop"), "spec.deletionPolicy is 'Drop'"),
         (
             backup(transport="Vmdk"),
-            "spec.transport is 'Vmdk': Input should be 'Auto', 'Device', 'Glance', 'Raw', 'Vdi' or 'Qcow2'",
+            "spec.transport is 'Vmdk': Input should be 'Auto', 'Ceph', 'Device', 'Glance', 'Raw', 'Vdi' or 'Qcow2'",
         ),
     ],
 )

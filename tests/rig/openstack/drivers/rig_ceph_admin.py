@@ -1,6 +1,6 @@
 """Changes images as Cinder and a guest do, with Ceph's own bindings, which exist only for the system's Python.
 
-    /usr/bin/python3 admin.py CEPH_CONF
+    /usr/bin/python3 rig_ceph_admin.py CEPH_CONF
 
 It reads pickled calls of the functions below from stdin, and writes their results to stdout.
 """
