@@ -63,7 +63,7 @@ def apply_status(api: KubeApi, target: Mapping[str, Any], status: Mapping[str, A
 def _owned_fields(raw: Mapping[str, Any]) -> set[str]:
     """The fields of the status that any field manager owns."""
     owned = (each.get("fieldsV1", {}).get("f:status", {}) for each in raw["metadata"].get("managedFields", ()))
-    return {name.removeprefix("f:") for names in owned for name in names} & raw.get("status", {}).keys()
+    return {name.removeprefix("f:") for names in owned for name in names} & set(raw.get("status", {}))
 
 
 def remove_finalizer(api: KubeApi, target: Mapping[str, Any]) -> dict[str, Any]:
