@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 import pytest
+import yaml
 
 from cinderbank.bank.format.crypto import encoded_kek
 from cinderbank.runs.intents import BACKUP_TAG, UNFINISHED
@@ -35,7 +36,7 @@ from tests.stage.bucket import Bucket
 from tests.stage.ceph import cluster_entry, write_client_files
 from tests.stage.cloud import GIB, MIB, Content, until
 from tests.stage.databases import allow_hooks
-from tests.stage.docs import shell
+from tests.stage.docs import blocks, prepared, shell
 from tests.stage.gate import Gate
 from tests.stage.locked_bucket import PREFIX, LockedBucket
 from tests.stage.lying_cloud import LyingCloud
@@ -403,3 +404,21 @@ def test_the_cli_without_a_cluster(stage: Stage, gate: Gate, tmp_path: Path) -> 
     assert_restored(sh.a, restored, "Ceph", sh.a.volume_sha256(sh.volume_id))
     assert sh.left() == []
     sh.a.cloud.delete_volume(sh.volume_id)
+
+
+def test_the_how_to_page(stage: Stage, site: Site, volume_id: str, tmp_path: Path) -> None:
+    """Only the pools and the cloud are replaced. This test is the last one, because it changes the chart's values."""
+    system, (create_keys, configure) = site.namespace(OPERATOR_NAMESPACE), blocks("docs/ceph.md")
+    [values] = map(yaml.safe_load, blocks("docs/ceph.md", "yaml"))
+    values["ceph"]["clusters"][0] |= cluster_entry(site, "main", "team-a")
+    (prepared(tmp_path, site) / "ceph-values.yaml").write_text(yaml.safe_dump(values))
+    create_keys = create_keys.replace("=volumes", f"={ceph.pool('a')}").replace("=images", f"={ceph.image_pool('a')}")
+    shell(create_keys, tmp_path, CEPH_CONF=str(ceph.settings(stage.rig)))
+    system.run("delete", "secret", "ceph-main")
+    assert "and cannot write" in shell(configure, tmp_path, helm(), system.kubectl, KUBECONFIG=str(system.kubeconfig))
+
+    home = furnished(site, "team-a")
+    done = ended(home, backup("data", source={"volumeID": volume_id}))
+    assert_transport(done, "Ceph")
+    restored = ended(home, restore("back", backup_id=done["backupID"]))
+    assert_restored(site, restored, "Ceph", site.volume_sha256(volume_id))

@@ -16,9 +16,9 @@ from tests.stage.operator_process import ROOT
 from tests.stage.site import Site
 
 
-def blocks(page: str) -> list[str]:
-    """Return the `bash` blocks of a page, such as docs/security.md."""
-    return re.findall(r"^```bash\n(.*?)^```$", (ROOT / page).read_text(), re.MULTILINE | re.DOTALL)
+def blocks(page: str, language: str = "bash") -> list[str]:
+    """Return the code blocks of a page, such as docs/security.md."""
+    return re.findall(rf"^```{language}\n(.*?)^```$", (ROOT / page).read_text(), re.MULTILINE | re.DOTALL)
 
 
 def prepared(folder: Path, site: Site) -> Path:
