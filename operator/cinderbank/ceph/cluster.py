@@ -26,6 +26,8 @@ _OVERRIDES = {
     "rbd_plugins": "",
     "rbd_io_scheduler": "none",
 }
+_AES256K_PREFIX = "Ag"
+"""The first byte of a key is its type, and this is 2 in base64."""
 _REFUSALS = frozenset(
     {errno.EPERM, errno.EACCES, errno.ENOENT, errno.EINVAL, errno.ENOSYS, errno.EOPNOTSUPP, errno.EROFS}
 )
@@ -55,7 +57,12 @@ def connect(access: CephAccess) -> Iterator[c_void_p]:
     try:
         with translated(f"connect to Ceph cluster {access.name} as {access.client}"):
             _configure(cluster, access)
-            call("rados_connect", cluster)
+            try:
+                call("rados_connect", cluster)
+            except OSError as error:
+                if error.errno == errno.EINVAL and access.key.startswith(_AES256K_PREFIX):
+                    error.strerror = f"{error.strerror}; a key of type aes256k needs librados 19.2.6, 20.2.4 or later"
+                raise
         yield cluster
     finally:
         call("rados_shutdown", cluster)

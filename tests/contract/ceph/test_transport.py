@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import base64
 import ctypes
 import random
 import socket
+import struct
 import uuid
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
@@ -178,6 +180,12 @@ def test_a_bad_key_is_not_printed(
         backups.back_up(with_access(first, key=key, conf=conf))
     assert key not in raised.value.message
     assert capfd.readouterr() == ("", "")
+
+
+def test_a_key_type_that_the_library_does_not_know_is_named(backups: Backups, first: RbdVolume) -> None:
+    key = base64.b64encode(struct.pack("<HQH32x", 2, 0, 32)).decode()
+    with fails(CEPH_UNUSABLE, "aes256k needs librados"):
+        backups.back_up(with_access(first, key=key))
 
 
 def test_a_monitor_that_never_answers_is_given_up(backups: Backups, first: RbdVolume) -> None:

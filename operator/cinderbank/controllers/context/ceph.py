@@ -12,25 +12,36 @@ from collections.abc import Sequence
 from cinderbank.ceph.credentials import read_access, read_text
 from cinderbank.config import CephCluster
 from cinderbank.controllers.context.clouds import CACERT, Cloud
-from cinderbank.errors import Unsupported
+from cinderbank.errors import InvalidSpec, Unsupported
 from cinderbank.ports.ceph import CEPH_NOT_ALLOWED, CephAccess
 
 
 def ceph_keys(clusters: Sequence[CephCluster], namespace: str, cloud: Cloud, writes: bool) -> tuple[CephAccess, ...]:
-    """Implements `ports.ceph.CephKeys`. The files are read each time, so a new key needs no restart."""
+    """Implements `ports.ceph.CephKeys`. The files are read each time, so a new key needs no restart. A cluster that
+    cannot be used does not affect the others."""
     listed = [each for each in clusters if namespace in each.namespaces]
     if not listed:
         raise _refused(f"namespace {namespace} is not among the namespaces of any Ceph cluster")
     same_cloud = [each for each in listed if _keystone(each.auth_url) == _keystone(cloud.auth_url)]
     if not same_cloud:
         raise _refused(f"auth_url {cloud.auth_url} of {cloud.secret} is not the authURL of any Ceph cluster")
+    keys, errors = [], []
     for each in same_cloud:
-        if problem := _why_untrusted(each, cloud):
-            raise _refused(f"{cloud.secret}, cloud {cloud.name!r}: {problem}")
-    usable = [each for each in same_cloud if not writes or each.keyring(writes=True).exists()]
-    if not usable:
-        raise _refused(f"the Secret of Ceph cluster {same_cloud[0].name} has no write.keyring, which restores need")
-    return tuple(read_access(each.name, each.conf, each.keyring(writes=writes), each.pools) for each in usable)
+        try:
+            keys.append(_key(each, cloud, writes=writes))
+        except (InvalidSpec, Unsupported) as error:
+            errors.append(error)
+    if not keys:
+        raise errors[0]
+    return tuple(keys)
+
+
+def _key(cluster: CephCluster, cloud: Cloud, *, writes: bool) -> CephAccess:
+    if problem := _why_untrusted(cluster, cloud):
+        raise _refused(f"{cloud.secret}, cloud {cloud.name!r}: {problem}")
+    if writes and not cluster.keyring(writes=True).exists():
+        raise _refused(f"the Secret of Ceph cluster {cluster.name} has no write.keyring, which restores need")
+    return read_access(cluster.name, cluster.conf, cluster.keyring(writes=writes), cluster.pools)
 
 
 def _keystone(url: str) -> str:

@@ -94,6 +94,15 @@ def test_one_cluster_must_list_both_the_namespace_and_the_keystone(site: Site) -
     assert "is not the authURL" in site.refusal(cloud)
 
 
+@pytest.mark.parametrize("missing", ["cacert", "read.keyring", "ceph.conf"])
+def test_a_cluster_with_an_incomplete_secret_is_left_out(site: Site, tmp_path: Path, missing: str) -> None:
+    [working] = site.clusters
+    broken = configured_cluster(tmp_path / "broken", working.auth_url, name="broken")
+    (broken.directory / "cacert").write_bytes(site.trusted.cacert)
+    (broken.directory / missing).unlink()
+    assert [each.name for each in ceph_keys([broken, working], "team", site.open(), False)] == [working.name]
+
+
 @pytest.mark.parametrize("beside", [False, True])
 def test_a_keystone_of_the_tenant_gets_no_key_and_shares_no_list(site: Site, beside: bool) -> None:
     site.configure(site.trusted, allowHTTP=True)
