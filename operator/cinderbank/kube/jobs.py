@@ -45,6 +45,7 @@ from cinderbank.kube.paths import events_path, namespace_path, secret_path
 from cinderbank.model import GROUP
 from cinderbank.ports.jobs import Jobs, RestoreTransfer, device_in, volume_in
 from cinderbank.runs.pvc.interface import CSI_DRIVER
+from cinderbank.runs.retry import poll_seconds
 from cinderbank.stores.s3.web_identity import WebIdentity
 
 log = logging.getLogger(__name__)
@@ -70,7 +71,7 @@ ENDED = 130
 
 WATCH_SECONDS = 2.0
 CLOSE_SECONDS = 60.0
-"""Kubernetes reports the end of a Job some seconds after that of its container. So the Pods are watched, too, and twice as
+"""Kubernetes reports the end of a Job some seconds after that of its container. So the Pods are watched, too, and more
 often, while a Job is younger than this, or expected to end within it."""
 LOG_LINES = 20
 """More than one, because the container runtime splits lines of more than 16 KiB."""
@@ -353,13 +354,15 @@ class KubeJobs:
         self._seen.pop(key, None)
 
     def _end(self, key: Key) -> None:
-        """Delete the Job. Returns when it is gone, which is after its Pods are gone."""
+        """Delete the Job. Returns when it is gone, which is after its process has ended."""
         path, until = self._path("jobs", self._name(key)), time.monotonic() + END_SECONDS
         with _as_unavailable():
             job = found = self._api.get(path)
             while job is not None and found is not None and found["metadata"]["uid"] == job["metadata"]["uid"]:
                 deleted_at = found["metadata"].get("deletionTimestamp")
-                if deleted_at is None:
+                if deleted_at is None and self._holds_nothing(found):
+                    self._delete(found, "Background")  # the kubelet takes seconds more to remove the Pod
+                elif deleted_at is None:
                     self._delete(found)
                 elif (datetime.now(UTC) - datetime.fromisoformat(deleted_at)).total_seconds() > FORCE_SECONDS:
                     self._force(found)
@@ -368,9 +371,14 @@ class KubeJobs:
                 time.sleep(0.1)
                 found = self._api.get(path)
 
-    def _delete(self, job: Raw) -> None:
+    def _holds_nothing(self, job: Raw) -> bool:
+        """True if its container has terminated, and its Pod has no device to release."""
+        states = [] if VOLUME_ID in job["metadata"].get("annotations", {}) else [*map(_state, self._pods(job))]
+        return bool(states) and all("terminated" in each for each in states)
+
+    def _delete(self, job: Raw, propagation: str = "Foreground") -> None:
         metadata = job["metadata"]
-        self._api.delete(self._path("jobs", metadata["name"]), metadata["uid"], propagationPolicy="Foreground")
+        self._api.delete(self._path("jobs", metadata["name"]), metadata["uid"], propagationPolicy=propagation)
 
     def _pods(self, job: Raw) -> Iterator[Raw]:
         return self._api.list_all(self._path("pods"), f"batch.kubernetes.io/controller-uid={job['metadata']['uid']}")
@@ -431,7 +439,7 @@ class KubeJobs:
     def _watch(self) -> None:
         """Call `on_end` until `close`. It decides nothing: the tick of the object observes the Job itself."""
         is_first = True
-        while not self._closed.wait(WATCH_SECONDS / 2 if self._close() else WATCH_SECONDS):
+        while not self._closed.wait(self._watch_seconds()):
             seen = {key: each.uid for key, each in self._seen.copy().items() if isinstance(each.answer, JobRunning)}
             if not seen and not self._slots.waiting and not is_first:
                 continue
@@ -453,6 +461,11 @@ class KubeJobs:
                 is_first = False
             for each in (*ended, *notified):
                 self._on_end(each)
+
+    def _watch_seconds(self) -> float:
+        """A single young Job is polled most often, because the delay would be a large part of its time."""
+        waits = [poll_seconds(self._clock() - seen.since) for _, seen in self._close().values()]
+        return min(sum(waits), WATCH_SECONDS / 2) if waits else WATCH_SECONDS
 
     def _close(self) -> dict[str, tuple[Key, _Seen]]:
         """The Jobs whose container may start or end soon, by their uid."""

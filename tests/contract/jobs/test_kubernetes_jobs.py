@@ -149,8 +149,8 @@ def programs(api: KubeApi, node: StandInNode, request: pytest.FixtureRequest) ->
     node.answers = node.keeps_logs = True
     programs.close()
     assert node.running() == 0
-    assert programs.found("jobs") == programs.found("pods") == []
-    until(lambda: not programs.found("secrets"), 120, "the end of the job files")
+    assert programs.found("jobs") == []
+    until(lambda: not programs.found("pods") + programs.found("secrets"), 120, "the end of the Pods and job files")
 
 
 def test_the_next_operator_finds_the_job_and_starts_no_second_one(programs: JobPrograms, tmp_path: Path) -> None:

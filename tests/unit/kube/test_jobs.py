@@ -67,6 +67,10 @@ class Cluster(FakeKube):
         told = {"phase": phase, "containerStatuses": containers, **status}
         self.put(f"{PODS}/pod", {"metadata": metadata, "spec": job["spec"]["template"]["spec"], "status": told})
 
+    def delete(self, *arguments: Any, **options: Any) -> None:
+        self.propagation = options.get("propagationPolicy")
+        super().delete(*arguments, **options)
+
     def job_ends(self, kind: str, message: str = "") -> None:
         condition = {"type": kind, "status": "True", "message": message}
         self.objects[JOB]["status"] = {"conditions": [condition]}
@@ -169,6 +173,27 @@ def test_a_job_keeps_the_template_and_never_runs_twice(cluster: Cluster, jobs: K
     assert {"name": "HTTPS_PROXY", "value": "http://proxy:3128"} in container["env"]
     assert job["metadata"]["labels"]["app.kubernetes.io/component"] == "job"
     assert job["spec"]["template"]["metadata"]["annotations"] == TEMPLATE["metadata"]["annotations"]
+
+
+@pytest.mark.parametrize(
+    ("state", "has_device", "expected"),
+    [
+        (ended(0, DONE), False, "Background"),
+        (ended(137), False, "Background"),
+        (ended(0, DONE), True, "Foreground"),
+        (RUNS, False, "Foreground"),
+        ({"waiting": {}}, False, "Foreground"),
+        (None, False, "Foreground"),
+    ],
+)
+def test_a_deletion_waits_for_a_pod_that_may_run_or_has_a_device(cluster, jobs, state, has_device, expected) -> None:
+    jobs.start(KEY, ACCESS, REQUEST)
+    if has_device:
+        cluster.objects[JOB]["metadata"]["annotations"][runner.VOLUME_ID] = "volume"
+    if state:
+        cluster.pod("Running", state)
+    jobs.forget(KEY)
+    assert cluster.propagation == expected and JOB not in cluster.objects
 
 
 def test_secrets_are_only_in_the_secret_of_the_job(cluster: Cluster, jobs: KubeJobs) -> None:
