@@ -76,6 +76,8 @@ RUN if [ "$LIBRBD" != no ] && command -v apt-get >/dev/null; then \
         && apt-get -qq install --no-install-recommends librbd1 \
         && apt-get clean && rm -rf /var/lib/apt/lists/*; \
     fi
+# The official Python images have no bytecode, so each Job would spend a second compiling the standard library.
+RUN python3 -c 'import compileall, sysconfig; compileall.compile_dir(sysconfig.get_path("stdlib"), quiet=2)'
 ARG VERSION=0.4.0
 ARG REVISION=unknown
 LABEL org.opencontainers.image.title="cinderbank" \
