@@ -33,6 +33,7 @@ from tests.bench import (
     policies,
     report,
     search,
+    transports,
 )
 from tests.bench.bench import Bench
 from tests.bench.ground import ground
@@ -51,6 +52,7 @@ RUN: dict[str, Callable[[Bench, Any], None]] = {
     "fleet": fleet.run,
     "peers": peers.run,
     "ceph": ceph.run,
+    "transports": transports.run,
     "path": path.run,
     "import": imports.run,
     "growth": growth.run,

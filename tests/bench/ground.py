@@ -24,6 +24,7 @@ GROUPS = {
     "fleet": ("openstack", "kubernetes", "s3", "peers"),
     "peers": ("openstack", "kubernetes", "s3", "peers"),
     "ceph": ("openstack", "kubernetes", "s3", "peers"),
+    "transports": ("openstack", "kubernetes", "s3", "peers"),
     "growth": ("openstack", "kubernetes", "s3"),
     "path": ("openstack", "s3"),
     "import": (),

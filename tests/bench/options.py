@@ -10,8 +10,8 @@ from pathlib import Path
 from tests.bench.names import CEPH_CASES, WORKLOADS
 
 PARTS = (
-    "nights", "locks", "files", "far", "fleet", "peers", "ceph", "path", "import", "growth", "memory", "policies",
-    "backups", "jobs", "search", "page",
+    "nights", "locks", "files", "far", "fleet", "peers", "ceph", "transports", "path", "import", "growth", "memory",
+    "policies", "backups", "jobs", "search", "page",
 )  # fmt: skip
 """In the order in which they run."""
 

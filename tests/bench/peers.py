@@ -55,7 +55,7 @@ def run(bench: Bench, stage: Stage) -> None:
                     for peer in peers:
                         peer.warm_up(volume_id)
                 for case in cases:
-                    _compare(bench, site, case, [auto, *peers] if case == names.LARGE else [auto, *peers, glance])
+                    compare(bench, site, case, [auto, *peers] if case == names.LARGE else [auto, *peers, glance])
         _limits_of_glance(bench, stage.site("a"))
 
 
@@ -65,10 +65,10 @@ def _limits_of_glance(bench: Bench, site: Site) -> None:
         on_ceph = partial(_on_ceph, bench, site)
         own = CinderbankJob(site, operator, OWN_ON_CEPH, "Glance", on_ceph)
         for case in ("full", "sparse", "half"):
-            _compare(bench, site, case, [ByHandJob(site), own, ByHandJob(site, BY_HAND_ON_CEPH, on_ceph)])
+            compare(bench, site, case, [ByHandJob(site), own, ByHandJob(site, BY_HAND_ON_CEPH, on_ceph)])
 
 
-def _compare(bench: Bench, site: Site, case: str, jobs: list[Job]) -> None:
+def compare(bench: Bench, site: Site, case: str, jobs: list[Job]) -> None:
     """All rounds with one volume."""
     if bench.options.quick and case not in QUICK:
         return

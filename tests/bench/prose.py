@@ -52,8 +52,10 @@ During the 30-day test, the peak memory of a Job was {peak_mib} MiB.
 
 The table shows the median seconds until a backup or restore with the [Ceph transport](ceph.md) is Completed, including
 the snapshot, the start of the Job's Pod and the cleanup. The operator has its default settings, and Ceph uses cephx.
-cinderbank and cinder-backup take turns with the same volumes. The times of Device and Glance, which need no Ceph key,
-come from the separate runs of the next two sections.
+cinderbank and cinder-backup take turns with the same volumes.
+
+**The ratios depend on the processor.** cinder-backup computes SHA-256 of every byte, so it is much faster on a processor
+with SHA instructions. Compare times only between parts that ran on [the same machine](#how-it-was-measured).
 
 {seconds}
 
@@ -72,6 +74,12 @@ time before, during and after the Job's process. The JSON file has the start of 
 {costs}
 
 The peak memory of a Job is **{peak}** for the single volumes with data, and **{empty_peak}** for the empty volume.
+""",
+    "transports": """
+#### The columns Device and Glance
+
+These transports need no Ceph key, so they are what the tenants of a cloud get. Their times in the first table come from
+a separate run with the same volume contents. The next two sections compare them with cinder-backup in more cases.
 """,
     "fleet": """
 ### Twelve volumes at once

@@ -408,6 +408,7 @@ OF_PART: dict[str, Callable[[Rows], Blanks]] = {
     "fleet": _fleet,
     "peers": _peers,
     "ceph": _ceph,
+    "transports": lambda _: {},
     "far": _far,
     "path": _path,
     "import": _import,
@@ -422,7 +423,6 @@ OF_PART: dict[str, Callable[[Rows], Blanks]] = {
 
 
 def blanks(part: str, results: figures.Results) -> Blanks:
-    """Part `ceph` also shows the times of Device and Glance, but only its own times of cinder-backup."""
-    beside = [results[each] for each in ("peers", "fleet") if part == "ceph" and each in results]
-    borrowed = (row for each in beside for row in each.measurements if row.tool in (names.OWN, names.OWN_GLANCE))
+    """Part `ceph` also shows the times of part `transports`."""
+    borrowed = results["transports"].measurements if part == "ceph" and "transports" in results else ()
     return OF_PART[part]([*results[part].measurements, *borrowed])

@@ -84,7 +84,8 @@ def test_the_page_shows_device_beside_ceph_and_names_what_is_absent() -> None:
     fleet = replace(LARGE, case=names.FLEET, peak_mib=999, stages={names.PROCESS_BEGAN: 1})
     results = {
         "ceph": part("ceph", LARGE, of(names.ZSTD, 30), of(names.EXPORT_DIFF, 4), fleet),
-        "peers": part("peers", of(names.OWN, 70), of(names.ZSTD, 500)),
+        "transports": part("transports", of(names.OWN, 70)),
+        "peers": part("peers", of(names.OWN, 90), of(names.ZSTD, 500)),
     }
     text, (values, missing) = report.markdown(results), figures(results)
     assert "| 8 GiB, 100 % used | backup | 1 | 10.0 | 30.0 | **3.00** | 4.0 | 70.0 | – |" in text
