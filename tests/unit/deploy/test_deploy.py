@@ -237,7 +237,7 @@ def test_the_image_is_built_from_the_lock_and_runs_as_nobody() -> None:
 )
 def test_the_image_gets_only_librbd_and_only_from_a_base_with_apt(tmp_path, apt_code, librbd, code, installs) -> None:
     final = (ROOT / "Dockerfile").read_text().rsplit("FROM ", 1)[1].replace("\\\n", "")
-    [step] = re.findall("^RUN (.*)", final, re.MULTILINE)
+    [step] = re.findall("^RUN (.*apt-get.*)", final, re.MULTILINE)
     functions = "rm() { :; }; "
     if apt_code is not None:
         (tmp_path / "apt-get").write_text(f'#!/bin/sh\necho "$@"; exit {apt_code}\n')
