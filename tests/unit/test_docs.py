@@ -78,6 +78,14 @@ def test_the_figures_of_the_readme_are_those_of_the_benchmark() -> None:
         assert f"| {title} | {' | '.join(cells)} |" in readme
 
 
+def test_the_ceph_figures_of_the_readme_are_those_of_the_benchmark() -> None:
+    readme, measured = (ROOT / "README.md").read_text(), report.read(ROOT / "docs")["ceph"].measurements
+    rows = {"First backup": names.FULL, "Incremental backup, 1 % changed": names.ONE_PERCENT, "Restore": names.RESTORE}
+    for title, action in rows.items():
+        own, peer = (summary(measured, action, tool, names.LARGE).median for tool in (names.OWN_CEPH, names.ZSTD))
+        assert f"| {title} | {own:.0f} s | {peer:.0f} s |" in readme
+
+
 def test_the_page_on_security_names_every_resource_that_a_role_opens() -> None:
     section = (ROOT / "docs/reference/rbac.md").read_text().split("## Operator permissions")[1]
     section = section.split("\n## ")[0].lower()
