@@ -79,11 +79,20 @@ def test_the_figures_of_the_readme_are_those_of_the_benchmark() -> None:
 
 
 def test_the_ceph_figures_of_the_readme_are_those_of_the_benchmark() -> None:
-    readme, measured = (ROOT / "README.md").read_text(), report.read(ROOT / "docs")["ceph"].measurements
-    rows = {"First backup": names.FULL, "Incremental backup, 1 % changed": names.ONE_PERCENT, "Restore": names.RESTORE}
-    for title, action in rows.items():
-        own, peer = (summary(measured, action, tool, names.LARGE).median for tool in (names.OWN_CEPH, names.ZSTD))
-        assert f"| {title} | {own:.0f} s | {peer:.0f} s |" in readme
+    readme, results = (ROOT / "README.md").read_text(), report.read(ROOT / "docs")
+    measured = [*results["ceph"].measurements, *results["transports"].measurements]
+    tools = (names.OWN_CEPH, names.OWN, names.OWN_GLANCE, names.ZSTD)
+    for title, action, case in (
+        ("First backup, 8 GiB", names.FULL, names.LARGE),
+        ("Incremental backup, 8 GiB, 1 % changed", names.ONE_PERCENT, names.LARGE),
+        ("Restore, 8 GiB", names.RESTORE, names.LARGE),
+        ("First backup, 2 GiB, half full", names.FULL, "half"),
+        ("Restore, 2 GiB, half full", names.RESTORE, "half"),
+    ):
+        cells = (
+            f"{it.median:.0f} s" if (it := summary(measured, action, tool, case)) else "\N{EN DASH}" for tool in tools
+        )
+        assert f"| {title} | {' | '.join(cells)} |" in readme
 
 
 def test_the_page_on_security_names_every_resource_that_a_role_opens() -> None:
