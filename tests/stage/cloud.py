@@ -51,13 +51,19 @@ class Content:
                 file.write(data)
 
 
+def without_keep_alive(connection):
+    """A request fails if the server closes its idle TCP connection at that moment. The operator retries; tests do not."""
+    connection.session.additional_headers["Connection"] = "close"
+    return connection
+
+
 class Cloud:
     """A project as its own user sees it, by the clouds.yaml of the rig."""
 
     def __init__(self, clouds_yaml: Path, name: str) -> None:
         self.name = name
         self.entry: dict[str, Any] = yaml.safe_load(clouds_yaml.read_text())["clouds"][name]
-        self.connection = openstack.connect(cloud=name, load_yaml_config=True)
+        self.connection = without_keep_alive(openstack.connect(cloud=name, load_yaml_config=True))
 
     @property
     def clouds_yaml(self) -> str:

@@ -21,6 +21,7 @@ from tests.fakes.clock import FakeClock
 from tests.fakes.cloud import FakeCloud
 from tests.fakes.faults import Faults
 from tests.fakes.glance import FakeGlance
+from tests.stage.cloud import without_keep_alive
 
 GIVE_UP_SECONDS = 270.0
 Seen = TypeVar("Seen")
@@ -74,7 +75,7 @@ def volume_of(site: Site, image_id: ImageId) -> VolumeFacts:
 
 
 def connected(clouds_yaml: Path, cloud: str) -> Connection:
-    return connect(parse_cloud(clouds_yaml.read_bytes(), cloud), cacert=None)
+    return without_keep_alive(connect(parse_cloud(clouds_yaml.read_bytes(), cloud), cacert=None))
 
 
 class RealSite:
