@@ -70,8 +70,9 @@ def asked(folder: Path) -> Iterator[tuple[Right, bool]]:
                 if what is None or not event["user"]["username"].endswith(f":{ACCOUNT}") or "impersonatedUser" in event:
                     continue
                 resource = "/".join(filter(None, (what["resource"], what.get("subresource"))))
-                is_allowed = event["annotations"].get("authorization.k8s.io/decision") == "allow"
-                yield Right(what.get("apiGroup", ""), resource, event["verb"]), is_allowed
+                # A request that ends before its authorization has no decision.
+                if decision := event.get("annotations", {}).get("authorization.k8s.io/decision"):
+                    yield Right(what.get("apiGroup", ""), resource, event["verb"]), decision == "allow"
 
 
 def main() -> int:
