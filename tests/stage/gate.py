@@ -10,7 +10,7 @@ import re
 import threading
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from dataclasses import dataclass, field
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.parse import parse_qs, unquote, urlsplit
@@ -21,12 +21,13 @@ LIMIT_SECONDS = 600.0
 
 @dataclass
 class Hold:
-    """Blocks all matching requests, except for the first `passing` ones. `part` is a substring of the key below the
+    """Blocks matching requests once exactly `passing` of them have succeeded. `part` is a substring of the key below the
     bank's prefix, or a suffix if it ends with `$`. A multi-object delete counts as a DELETE of each key."""
 
     verb: str
     part: str
     passing: int = 0
+    in_flight: int = field(default=0, init=False)
     _came: threading.Event = field(default_factory=threading.Event, repr=False)
     _over: threading.Event = field(default_factory=threading.Event, repr=False)
 
@@ -63,7 +64,7 @@ class Gate:
         self.upstream = (address.hostname, address.port)
         self.answered: Counter[tuple[str, str]] = Counter()
         """Verb and key (with the bank's prefix) of each request that got a status below 300."""
-        self._lock = threading.Lock()
+        self._lock = threading.Condition()
         self._holds: list[Hold] = []
         handler = type("Handler", (_Handler,), {"gate": self})
         self._server = _Server(("127.0.0.1", 0), handler)
@@ -92,6 +93,7 @@ class Gate:
         """Stop blocking new requests, and drop the blocked ones. Idempotent."""
         with self._lock:
             self._holds = [each for each in self._holds if each is not hold]
+            self._lock.notify_all()
         hold.end()
 
     def done(self, verb: str, part: str) -> Counter[str]:
@@ -100,19 +102,32 @@ class Gate:
             rows = list(self.answered.items())
         return Counter({key: count for (did, key), count in rows if did == verb and part in key})
 
-    def come(self, verb: str, keys: Sequence[str]) -> Hold | None:
-        """The hold that stops this request, if one does."""
+    def admit(self, verb: str, keys: Sequence[str]) -> list[Hold] | None:
+        """Return the holds that let this request pass, for `note`. If one blocks it, return None when that has ended."""
+
+        def matching() -> list[Hold]:
+            return [hold for hold in self._holds if any(hold.fits(verb, key) for key in keys)]
+
         with self._lock:
-            for hold in self._holds:
-                if any(hold.fits(verb, key) for key in keys):
-                    if hold.passing <= 0:
-                        return hold
-                    hold.passing -= 1
+            # A request in flight may fail, and this one then takes its place.
+            self._lock.wait_for(lambda: not any(0 < hold.passing <= hold.in_flight for hold in matching()))
+            holds = matching()
+            blocking = next((hold for hold in holds if hold.passing <= 0), None)
+            if blocking is None:
+                for hold in holds:
+                    hold.in_flight += 1
+                return holds
+        blocking.stand()
         return None
 
-    def note(self, verb: str, keys: Sequence[str]) -> None:
+    def note(self, verb: str, keys: Sequence[str], holds: Sequence[Hold], *, has_succeeded: bool) -> None:
         with self._lock:
-            self.answered.update((verb, key) for key in keys)
+            for hold in holds:
+                hold.in_flight -= 1
+                hold.passing -= has_succeeded
+            if has_succeeded:
+                self.answered.update((verb, key) for key in keys)
+            self._lock.notify_all()
 
 
 def what(method: str, target: str, body: bytes) -> tuple[str, list[str]]:
@@ -136,32 +151,31 @@ class _Handler(BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
     wbufsize = -1
 
-    def setup(self) -> None:
-        super().setup()
-        self.upstream = http.client.HTTPConnection(*self.gate.upstream, timeout=LIMIT_SECONDS)
-
-    def finish(self) -> None:
-        self.upstream.close()
-        super().finish()
+    def _ask_upstream(self, body: bytes) -> tuple[http.client.HTTPResponse, bytes]:
+        # No connection is reused: MinIO closes one without notice when it is idle, and after a 412.
+        with closing(http.client.HTTPConnection(*self.gate.upstream, timeout=LIMIT_SECONDS)) as upstream:
+            upstream.putrequest(self.command, self.path, skip_host=True, skip_accept_encoding=True)
+            for name, value in self.headers.items():
+                upstream.putheader(name, value)
+            upstream.endheaders(body or None)
+            answer = upstream.getresponse()
+            return answer, answer.read()
 
     def _hand_on(self) -> None:
-        body = self.rfile.read(int(self.headers.get("Content-Length") or 0))
+        body_bytes = int(self.headers.get("Content-Length") or 0)
+        body = self.rfile.read(body_bytes)
         verb, keys = what(self.command, self.path, body)
-        hold = self.gate.come(verb, keys)
-        if hold is not None:
-            hold.stand()
+        # If the client was killed while it sent the body, the server would wait for the rest.
+        holds = self.gate.admit(verb, keys) if len(body) == body_bytes else None
+        if holds is None:
             self.close_connection = True
             return
-        self.upstream.putrequest(self.command, self.path, skip_host=True, skip_accept_encoding=True)
-        for name, value in self.headers.items():
-            self.upstream.putheader(name, value)
-        self.upstream.endheaders(body or None)
-        answer = self.upstream.getresponse()
-        content = answer.read()
-        if answer.status < 300:
-            self.gate.note(verb, keys)
-        else:
-            self.upstream.close()  # after a 412, MinIO closes the connection without saying so
+        has_succeeded = False
+        try:
+            answer, content = self._ask_upstream(body)
+            has_succeeded = answer.status < 300
+        finally:
+            self.gate.note(verb, keys, holds, has_succeeded=has_succeeded)
         self.send_response_only(answer.status)
         for name, value in answer.getheaders():
             if name.lower() not in ("transfer-encoding", "connection", "content-length"):
