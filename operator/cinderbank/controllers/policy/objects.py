@@ -175,7 +175,9 @@ class PolicyObjects:
             return _Volumes(found, asked.difference(each.id for each in found))
 
         def lacks_one(last: _Volumes) -> bool:
-            return bool(expected and expected.difference(last.looked_for, (each.id for each in last.found)))
+            # A volume that is listed as `creating` is not selected, although it may be in use by now.
+            created = (each.id for each in last.found if each.status != "creating")
+            return bool(expected and expected.difference(last.looked_for, created))
 
         return self._volumes.get(cloud.origin, read, lacks_one).found
 

@@ -242,7 +242,7 @@ class PolicyReconciler:
         """Returns all volumes of the project, and the selected ones."""
         include, claimed = self._pattern(tick, tick.spec.volumes)
         exclude, unwanted = self._pattern(tick, tick.spec.volumes.exclude)
-        volumes = self.objects.volumes(tick.project, claimed.volumes.union(map(VolumeId, tick.spec.volumes.volume_ids)))
+        volumes = self.objects.volumes(tick.project, frozenset(map(VolumeId, include.ids)))
         selection = select(volumes, include, exclude, claims_cut=claimed.cut or unwanted.cut)
         servers, asked = self._servers(tick, tick.spec.volumes), tick.spec.volumes.servers
         absent = (set(asked.ids if asked else ()) - {each.id for each in servers}).union(selection.absent)

@@ -13,7 +13,7 @@ from cinderbank.kube.objects import key_of
 from cinderbank.policy import volume_selection
 from cinderbank.runs.pvc.interface import CSI_DRIVER
 from tests.unit.controllers.policy.test_reconciler import House
-from tests.unit.policy.children import volume_id
+from tests.unit.policy.children import volume, volume_id
 
 
 def claim(house: House, name: str, handle: str, *, labels: dict[str, str], **changes: Any) -> None:
@@ -168,3 +168,17 @@ def test_a_policy_that_is_installed_before_its_claims_are_bound_finds_them_soon(
     house.settle()
     assert house.condition("Ready")[0] == "True"
     assert len(house.children()) == len(trigger)
+
+
+@pytest.mark.parametrize("listed", [[], [volume(2, status="creating")]], ids=["absent", "creating"])
+def test_a_run_includes_a_pvc_that_was_provisioned_since_the_volumes_were_listed(listed) -> None:
+    house = House(selector={"persistentVolumeClaims": {"matchLabels": LABELS}})
+    house.clouds.found = [volume(1), *listed]
+    claim(house, "one", volume_id(1), labels=LABELS)
+    house.settle()
+    house.clouds.found = [volume(1), volume(2)]
+    claim(house, "two", volume_id(2), labels=LABELS)
+    house.change(trigger="now")
+    house.settle()
+    assert [c["spec"]["source"]["volumeID"] for c in house.children()] == [volume_id(1), volume_id(2)]
+    assert house.clouds.lists == 2

@@ -98,3 +98,16 @@ def test_retention_keeps_the_last_complete_set(how: str) -> None:
     assert len(kept()) == 2
     house.days(2)
     assert len(kept()) == 1
+
+
+@pytest.mark.parametrize("listed", [[], [volume(2, status="creating")]], ids=["absent", "creating"])
+@pytest.mark.parametrize("selector", [OF_DB, {"volumeIDs": list(DB.volume_ids)}], ids=["server", "IDs"])
+def test_a_run_includes_a_volume_that_was_created_since_the_volumes_were_listed(selector, listed) -> None:
+    house = House()
+    house.clouds.found = [volume(1), *listed]
+    house.settle()
+    house.clouds.found = [volume(1), volume(2)]
+    house.clouds.nova.cloud.servers = {DB.id: DB}
+    house.change(selector={"volumeNames": None, **selector}, trigger="now")
+    house.settle()
+    assert tuple(each["spec"]["source"]["volumeID"] for each in house.children()) == DB.volume_ids
