@@ -149,13 +149,14 @@ class Supervisor:
         service.cwd.mkdir(parents=True, exist_ok=True)
         service.log.parent.mkdir(parents=True, exist_ok=True)
         pid_file = self._pid_file(service.name)
-        argv = list(service.argv)
+        argv = ["/bin/sh", "-c", WRITE_PID_THEN_EXEC, str(pid_file), *service.argv]
         if service.in_namespace:
-            # Entering a mount namespace leaves one at its root directory.
+            # Entering a mount namespace leaves one at its root directory, where the process would not be recognized as
+            # ours. So it writes its pid file only when it is back.
             argv = [*self._enter_namespace(), "env", f"--chdir={service.cwd}", *argv]
         with open(service.log, "ab") as log:
-            subprocess.Popen(
-                ["/bin/sh", "-c", WRITE_PID_THEN_EXEC, str(pid_file), *argv],
+            child = subprocess.Popen(
+                argv,
                 cwd=service.cwd,
                 env={**os.environ, **service.env},
                 stdin=subprocess.DEVNULL,
@@ -164,18 +165,10 @@ class Supervisor:
                 start_new_session=True,
             )
         deadline = time.monotonic() + 120
-        while not pid_file.exists():
-            if time.monotonic() > deadline:
-                raise ServiceFailed(f"{service.name} could not be started, see {service.log}")
+        while not pid_file.exists() and child.poll() is None and time.monotonic() < deadline:
             time.sleep(0.005)
-        # On its way into the namespace a process stands in `/` for a moment: not to be known as
-        # ours just then. Wait until it is, or has ended.
-        while time.monotonic() < deadline:
-            first = self._record(service.name)
-            now = Process.read(first.pid) if first else None
-            if now is None or not now.alive or self._inside(now.pid):
-                return
-            time.sleep(0.005)
+        if not pid_file.exists():
+            raise ServiceFailed(f"{service.name} could not be started. {self._last_words(service.name)}")
 
     def _end(self, name: str, first_signal: signal.Signals, timeout_seconds: float) -> None:
         """Ends every process of the service and forgets it; `first_signal`, then SIGKILL."""

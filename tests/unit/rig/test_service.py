@@ -228,3 +228,19 @@ def test_the_start_time_is_that_of_the_process(supervisor: Supervisor, tmp_path:
     assert started_at(own) < began
     tick = 0.1  # the kernel says the start in 1/100 s, and the uptime too
     assert before - tick <= began <= time.time() + tick
+
+
+def test_a_service_is_recorded_only_after_it_has_entered_the_namespace(supervisor, tmp_path):
+    """Like nsenter, the wrapper moves to `/`, where a recorded process would count as ended."""
+    wrapper = ["/bin/sh", "-c", 'cd / && test ! -e "$0" && exec "$@"', str(tmp_path / "pid/one.pid")]
+    entering = Supervisor(tmp_path, [service(tmp_path, MARK + "exec sleep 3600", in_namespace=True)], lambda: wrapper)
+    entering.start("one")
+    entering.wait_ready("one")
+    assert supervisor.is_running("one")
+
+
+def test_a_failure_to_enter_the_namespace_is_reported_with_the_log(tmp_path):
+    wrapper = ["/bin/sh", "-c", "echo no such namespace; exit 1"]
+    entering = Supervisor(tmp_path, [service(tmp_path, MARK, in_namespace=True)], lambda: wrapper)
+    with pytest.raises(ServiceFailed, match="no such namespace"):
+        entering.restart("one")
