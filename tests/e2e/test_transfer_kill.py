@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import signal
 from pathlib import Path
@@ -51,12 +52,15 @@ def chunks_stored(gate: Gate, attempt: int) -> list[int]:
 
 
 def chunks_noted(scene: Scene) -> set[int]:
-    """What the journal in the bank says."""
-    (key,) = [key for key in scene.bucket.keys(scene.prefix) if "/journal/" in key]
+    """The chunks in the journal. It is also flushed once a minute, so the size of its objects depends on the speed."""
     plain_bytes = JOURNAL_HEADER_BYTES + JOURNAL_ENTRIES * GEOMETRY.entry_bytes
-    plain = Envelope().decode(scene.bucket.read(f"{scene.prefix}/{key}"), plain_bytes, key)
-    offsets = range(JOURNAL_HEADER_BYTES, plain_bytes, GEOMETRY.entry_bytes)
-    return {index.unpack_entry(plain, at, GEOMETRY, 1, key).index for at in offsets}
+    noted = set()
+    for key in (key for key in scene.bucket.keys(scene.prefix) if "/journal/" in key):
+        plain = bytes(Envelope().decode(scene.bucket.read(f"{scene.prefix}/{key}"), plain_bytes, key))
+        count = json.loads(plain[:JOURNAL_HEADER_BYTES])["entries"]
+        offsets = range(JOURNAL_HEADER_BYTES, plain_bytes, GEOMETRY.entry_bytes)[:count]
+        noted |= {index.unpack_entry(plain, at, GEOMETRY, 1, key).index for at in offsets}
+    return noted
 
 
 def test_a_killed_transfer_is_gone_on_with(scene: Scene, a: Running, b: Running, gate: Gate) -> None:
@@ -64,7 +68,10 @@ def test_a_killed_transfer_is_gone_on_with(scene: Scene, a: Running, b: Running,
     assert a.operator.process is not None and b.operator.process is not None
     operators = (a.operator.process.pid, b.operator.process.pid)
     scene.at_a.apply(gated(a.site, scene, gate))
-    with gate.holding(Hold("PUT", "/chunks/", passing=STORED_BEFORE_THE_KILL)) as hold:
+    with (
+        gate.holding(Hold("PUT", "/0002/")) as second_attempt,
+        gate.holding(Hold("PUT", "/chunks/", passing=STORED_BEFORE_THE_KILL)) as hold,
+    ):
         scene.at_a.apply(backup("transfer", source={"volumeID": volume_id}))
         hold.wait()
         until(lambda: gate.done("PUT", "/journal/"), LIMIT_SECONDS, "the journal")
@@ -74,8 +81,9 @@ def test_a_killed_transfer_is_gone_on_with(scene: Scene, a: Running, b: Running,
             lambda o: o["status"].get("progress", {}).get("bytesStored", 0) > 0,
             seconds=LIMIT_SECONDS,
         )
-        noted = chunks_noted(scene)
         first_pid = kill_the_transfer(a.operator)
+        second_attempt.wait()  # the first one may have flushed its journal until it was killed
+        noted = chunks_noted(scene)
     done = scene.at_a.wait_phase("vbk", "transfer", "Completed", seconds=LIMIT_SECONDS)
     assert halfway["status"]["phase"] == "Transferring"
     assert "SIGKILL" in str(scene.at_a.events("transfer")), "and the user is told"
@@ -83,10 +91,10 @@ def test_a_killed_transfer_is_gone_on_with(scene: Scene, a: Running, b: Running,
 
     first = chunks_stored(gate, 1)
     second = [each for each in chunks_stored(gate, 2) if each < GEOMETRY.chunk_count]  # without the block hashes
-    assert len(noted) == JOURNAL_ENTRIES
+    assert noted
     assert noted <= set(first)
     assert STORED_BEFORE_THE_KILL <= len(first) < CONTENT.used_mib
-    assert len(second) == len(set(second)) == CONTENT.used_mib - JOURNAL_ENTRIES
+    assert len(second) == len(set(second)) == CONTENT.used_mib - len(noted)
     assert not noted & set(second), "what the journal knows is not stored again"
     left = [key for key in scene.bucket.keys(scene.prefix) if "/journal/" in key]
     assert left == []
