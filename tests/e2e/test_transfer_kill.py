@@ -91,7 +91,7 @@ def test_a_killed_transfer_is_gone_on_with(scene: Scene, a: Running, b: Running,
 
     first = chunks_stored(gate, 1)
     second = [each for each in chunks_stored(gate, 2) if each < GEOMETRY.chunk_count]  # without the block hashes
-    assert noted
+    assert len(set(first) - noted) < JOURNAL_ENTRIES, "a kill loses less than one journal object"
     assert noted <= set(first)
     assert STORED_BEFORE_THE_KILL <= len(first) < CONTENT.used_mib
     assert len(second) == len(set(second)) == CONTENT.used_mib - len(noted)
