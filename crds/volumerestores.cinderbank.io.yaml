@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 984528e87d180d63
+    cinderbank.io/schema-hash: 72a47111babbaed1
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -582,6 +582,18 @@ spec:
                   replaced by zeros and listed in status.lost. By default the restore of a damaged backup
                   fails, and no volume is created.
                 type: boolean
+              standby:
+                description: Whether the restore takes the volume of a VolumeStandby. Auto (the default)
+                  takes one of the same namespace, project, volume type and zone, and applies what is
+                  missing. Never leaves the standby alone, for a practice restore. AsIs takes the standby's
+                  recovery point without reading the bank. Update is set only by a VolumeStandby. See
+                  docs/standby.md.
+                type: string
+                enum:
+                - Auto
+                - Never
+                - AsIs
+                - Update
               cancel:
                 description: Set to true to stop the operation and clean up. The phase then becomes Canceled.
                   The field cannot be set back to false, and has no effect once the phase is final.
@@ -719,6 +731,13 @@ spec:
               message: salvage cannot be changed; create a new VolumeRestore instead
               rule: has(self.salvage) == has(oldSelf.salvage) && (!has(self.salvage) || self.salvage ==
                 oldSelf.salvage)
+            - fieldPath: .standby
+              message: standby cannot be changed; create a new VolumeRestore instead
+              rule: has(self.standby) == has(oldSelf.standby) && (!has(self.standby) || self.standby ==
+                oldSelf.standby)
+            - message: drill and salvage never use a standby volume; remove standby
+              rule: '!has(self.standby) || self.standby in [''Auto'', ''Never''] || !(has(self.drill)
+                && self.drill || has(self.salvage) && self.salvage)'
             - fieldPath: .cancel
               message: cancel cannot be set back to false; create a new VolumeRestore instead
               rule: '!(has(oldSelf.cancel) && oldSelf.cancel) || (has(self.cancel) && self.cancel)'
@@ -1763,6 +1782,91 @@ spec:
                 description: True if the PVC gets an empty volume, because emptyIfNone is set and the
                   bank has no backup of it.
                 type: boolean
+              standby:
+                description: The VolumeStandby whose volume the restore uses, or would use without spec.dryRun.
+                type: object
+                required:
+                - name
+                - source
+                properties:
+                  name:
+                    description: Name of the VolumeStandby.
+                    type: string
+                    maxLength: 253
+                    x-kubernetes-validations:
+                    - message: must be the name of a Kubernetes object in this namespace, such as openstack
+                      rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?([.][a-z0-9]([a-z0-9-]*[a-z0-9])?)*$')
+                  source:
+                    description: The entry in its status.volumes.
+                    type: string
+                    maxLength: 320
+                    minLength: 1
+                  stage:
+                    description: Waiting for the volume, Leased while it is written, Written, and then
+                      Taken. Returned means that the restore has left the volume to the standby.
+                    type: string
+                    default: Waiting
+                    enum:
+                    - Waiting
+                    - Leased
+                    - Written
+                    - Taken
+                    - Returned
+                  tags:
+                    description: Tags of the backup. An update keeps them for a failover without the bank.
+                    type: object
+                    additionalProperties:
+                      type: string
+                      maxLength: 65536
+                    maxProperties: 1024
+                  backupName:
+                    description: Name of the backup, which an update keeps for the same purpose.
+                    type: string
+                    maxLength: 1024
+                  lease:
+                    description: For internal use. Number of the lease.
+                    type: integer
+                    format: int64
+                    minimum: 0
+                  updatedAt:
+                    description: For internal use. Cinder's updated_at of the volume when it was last
+                      read.
+                    type: string
+                    maxLength: 1024
+                  attachmentID:
+                    description: For internal use. The attachment of the job.
+                    type: string
+                    maxLength: 1024
+                  started:
+                    description: True once a job may have written to the volume.
+                    type: boolean
+                  hasBase:
+                    description: True if Cinder's record proves that the volume still had the previous
+                      backup when the job started.
+                    type: boolean
+                  untouched:
+                    description: True if Cinder's record shows no foreign attachment since the last job
+                      started.
+                    type: boolean
+                  result:
+                    description: The result of the job. Unset if none was needed.
+                    type: object
+                    required:
+                    - comparedAll
+                    properties:
+                      comparedAll:
+                        description: True if every chunk of the volume was compared with the backup.
+                        type: boolean
+                      foreignBytes:
+                        description: Size of the chunks that matched neither the old backup nor the new
+                          one, and were repaired.
+                        type: integer
+                        format: int64
+                        minimum: 0
+                      stamp:
+                        description: Digest of the versions of the volume's Ceph objects.
+                        type: string
+                        maxLength: 1024
               drill:
                 description: 'Deprecated: use status.transport, status.different and condition Verified.
                   Unset with the Device transport.'

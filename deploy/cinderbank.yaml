@@ -42,16 +42,16 @@ metadata:
     app.kubernetes.io/part-of: cinderbank
 rules:
 - apiGroups: ["cinderbank.io"]  # watch the custom resources
-  resources: ["volumebackups", "volumerestores", "backupbanks", "bankchecks", "volumebackuppolicies"]
+  resources: ["volumebackups", "volumerestores", "backupbanks", "bankchecks", "volumebackuppolicies", "volumestandbys"]
   verbs: ["get", "list", "watch"]
 - apiGroups: ["cinderbank.io"]  # our finalizer; cancel and deletionPolicy of the backups that a policy has made
-  resources: ["volumebackups", "volumerestores", "volumebackuppolicies"]
+  resources: ["volumebackups", "volumerestores", "volumebackuppolicies", "volumestandbys"]
   verbs: ["patch"]
-- apiGroups: ["cinderbank.io"]  # create and delete the backups, drills and checks of policies and banks
+- apiGroups: ["cinderbank.io"]  # create and delete the backups, drills, checks and updates of policies, banks and standbys
   resources: ["volumebackups", "volumerestores", "bankchecks"]
   verbs: ["create", "delete"]
 - apiGroups: ["cinderbank.io"]  # report the status
-  resources: ["volumebackups/status", "volumerestores/status", "backupbanks/status", "bankchecks/status", "volumebackuppolicies/status"]
+  resources: ["volumebackups/status", "volumerestores/status", "backupbanks/status", "bankchecks/status", "volumebackuppolicies/status", "volumestandbys/status"]
   verbs: ["patch"]
 - apiGroups: ["cinderbank.io"]  # maintain the catalog of each bank
   resources: ["recoverypoints"]
@@ -91,7 +91,7 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
 - apiGroups: ["cinderbank.io"]
-  resources: ["volumebackups", "volumerestores", "backupbanks", "bankchecks", "volumebackuppolicies", "recoverypoints"]
+  resources: ["volumebackups", "volumerestores", "backupbanks", "bankchecks", "volumebackuppolicies", "volumestandbys", "recoverypoints"]
   verbs: ["get", "list", "watch"]
 ---
 # Source: cinderbank/templates/users.yaml
@@ -106,7 +106,7 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
 - apiGroups: ["cinderbank.io"]
-  resources: ["volumebackups", "volumerestores", "backupbanks", "bankchecks", "volumebackuppolicies"]
+  resources: ["volumebackups", "volumerestores", "backupbanks", "bankchecks", "volumebackuppolicies", "volumestandbys"]
   verbs: ["create", "update", "patch", "delete", "deletecollection"]
 - apiGroups: ["cinderbank.io"]  # only the operator writes RecoveryPoints, and it recreates deleted ones
   resources: ["recoverypoints"]
@@ -5613,7 +5613,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 984528e87d180d63
+    cinderbank.io/schema-hash: 72a47111babbaed1
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -6187,6 +6187,18 @@ spec:
                   replaced by zeros and listed in status.lost. By default the restore of a damaged backup
                   fails, and no volume is created.
                 type: boolean
+              standby:
+                description: Whether the restore takes the volume of a VolumeStandby. Auto (the default)
+                  takes one of the same namespace, project, volume type and zone, and applies what is
+                  missing. Never leaves the standby alone, for a practice restore. AsIs takes the standby's
+                  recovery point without reading the bank. Update is set only by a VolumeStandby. See
+                  docs/standby.md.
+                type: string
+                enum:
+                - Auto
+                - Never
+                - AsIs
+                - Update
               cancel:
                 description: Set to true to stop the operation and clean up. The phase then becomes Canceled.
                   The field cannot be set back to false, and has no effect once the phase is final.
@@ -6324,6 +6336,13 @@ spec:
               message: salvage cannot be changed; create a new VolumeRestore instead
               rule: has(self.salvage) == has(oldSelf.salvage) && (!has(self.salvage) || self.salvage ==
                 oldSelf.salvage)
+            - fieldPath: .standby
+              message: standby cannot be changed; create a new VolumeRestore instead
+              rule: has(self.standby) == has(oldSelf.standby) && (!has(self.standby) || self.standby ==
+                oldSelf.standby)
+            - message: drill and salvage never use a standby volume; remove standby
+              rule: '!has(self.standby) || self.standby in [''Auto'', ''Never''] || !(has(self.drill)
+                && self.drill || has(self.salvage) && self.salvage)'
             - fieldPath: .cancel
               message: cancel cannot be set back to false; create a new VolumeRestore instead
               rule: '!(has(oldSelf.cancel) && oldSelf.cancel) || (has(self.cancel) && self.cancel)'
@@ -7368,6 +7387,91 @@ spec:
                 description: True if the PVC gets an empty volume, because emptyIfNone is set and the
                   bank has no backup of it.
                 type: boolean
+              standby:
+                description: The VolumeStandby whose volume the restore uses, or would use without spec.dryRun.
+                type: object
+                required:
+                - name
+                - source
+                properties:
+                  name:
+                    description: Name of the VolumeStandby.
+                    type: string
+                    maxLength: 253
+                    x-kubernetes-validations:
+                    - message: must be the name of a Kubernetes object in this namespace, such as openstack
+                      rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?([.][a-z0-9]([a-z0-9-]*[a-z0-9])?)*$')
+                  source:
+                    description: The entry in its status.volumes.
+                    type: string
+                    maxLength: 320
+                    minLength: 1
+                  stage:
+                    description: Waiting for the volume, Leased while it is written, Written, and then
+                      Taken. Returned means that the restore has left the volume to the standby.
+                    type: string
+                    default: Waiting
+                    enum:
+                    - Waiting
+                    - Leased
+                    - Written
+                    - Taken
+                    - Returned
+                  tags:
+                    description: Tags of the backup. An update keeps them for a failover without the bank.
+                    type: object
+                    additionalProperties:
+                      type: string
+                      maxLength: 65536
+                    maxProperties: 1024
+                  backupName:
+                    description: Name of the backup, which an update keeps for the same purpose.
+                    type: string
+                    maxLength: 1024
+                  lease:
+                    description: For internal use. Number of the lease.
+                    type: integer
+                    format: int64
+                    minimum: 0
+                  updatedAt:
+                    description: For internal use. Cinder's updated_at of the volume when it was last
+                      read.
+                    type: string
+                    maxLength: 1024
+                  attachmentID:
+                    description: For internal use. The attachment of the job.
+                    type: string
+                    maxLength: 1024
+                  started:
+                    description: True once a job may have written to the volume.
+                    type: boolean
+                  hasBase:
+                    description: True if Cinder's record proves that the volume still had the previous
+                      backup when the job started.
+                    type: boolean
+                  untouched:
+                    description: True if Cinder's record shows no foreign attachment since the last job
+                      started.
+                    type: boolean
+                  result:
+                    description: The result of the job. Unset if none was needed.
+                    type: object
+                    required:
+                    - comparedAll
+                    properties:
+                      comparedAll:
+                        description: True if every chunk of the volume was compared with the backup.
+                        type: boolean
+                      foreignBytes:
+                        description: Size of the chunks that matched neither the old backup nor the new
+                          one, and were repaired.
+                        type: integer
+                        format: int64
+                        minimum: 0
+                      stamp:
+                        description: Digest of the versions of the volume's Ceph objects.
+                        type: string
+                        maxLength: 1024
               drill:
                 description: 'Deprecated: use status.transport, status.different and condition Verified.
                   Unset with the Device transport.'
@@ -7442,6 +7546,721 @@ spec:
               rule: '!has(oldSelf.backupID) || (has(self.backupID) && self.backupID == oldSelf.backupID)'
             default:
               phase: Pending
+              conditions:
+              - type: Ready
+                status: Unknown
+                reason: Pending
+                message: Waiting for the operator
+                lastTransitionTime: '1970-01-01T00:00:00Z'
+        x-kubernetes-validations:
+        - rule: self.metadata.name.size() <= 63
+          message: metadata.name must be at most 63 characters, so that it fits into labels and metrics
+# Generated from the models in operator/cinderbank by `make crds`.
+# Do not edit: change the models, and run that.
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: volumestandbys.cinderbank.io
+  labels:
+    app.kubernetes.io/name: cinderbank
+  annotations:
+    cinderbank.io/schema-hash: 021a8e05524025d2
+    helm.sh/resource-policy: keep
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
+    kustomize.toolkit.fluxcd.io/prune: disabled
+spec:
+  group: cinderbank.io
+  scope: Namespaced
+  names:
+    kind: VolumeStandby
+    listKind: VolumeStandbyList
+    plural: volumestandbys
+    singular: volumestandby
+    shortNames:
+    - vsb
+  versions:
+  - name: v1alpha1
+    served: true
+    storage: true
+    subresources:
+      status: {}
+    additionalPrinterColumns:
+    - name: Site
+      type: string
+      description: Site whose backups are followed
+      jsonPath: .spec.site
+    - name: Volumes
+      type: integer
+      description: Number of selected volumes
+      jsonPath: .status.volumeCount
+    - name: Lag
+      type: date
+      description: Age of the oldest recovery point
+      jsonPath: .status.oldestSnapshotTime
+    - name: Ready
+      type: string
+      description: True if every volume is ready for a failover
+      jsonPath: .status.conditions[?(@.type=="Ready")].status
+    - name: Reason
+      type: string
+      description: Reason of the Ready condition
+      jsonPath: .status.conditions[?(@.type=="Ready")].reason
+    - name: Age
+      type: date
+      description: Age of this object
+      jsonPath: .metadata.creationTimestamp
+    - name: Bank
+      type: string
+      description: The BackupBank
+      jsonPath: .spec.bankRef.name
+      priority: 1
+    - name: Message
+      type: string
+      description: Message of the Ready condition
+      jsonPath: .status.conditions[?(@.type=="Ready")].message
+      priority: 1
+    schema:
+      openAPIV3Schema:
+        description: VolumeStandby keeps Cinder volumes at a recovery site up to date with the backups
+          of another site. A VolumeRestore takes such a volume instead of transferring all data.
+        type: object
+        required:
+        - spec
+        properties:
+          apiVersion:
+            description: 'cinderbank.io/v1alpha1: group and version of this object.'
+            type: string
+          kind:
+            description: 'VolumeStandby: the kind of this object.'
+            type: string
+          metadata:
+            type: object
+          spec:
+            description: Which volumes to keep ready, and where.
+            type: object
+            required:
+            - bankRef
+            - site
+            - cloudCredentialsRef
+            properties:
+              bankRef:
+                description: The BackupBank to read from. It may be ReadOnly.
+                type: object
+                required:
+                - name
+                properties:
+                  name:
+                    description: Name of an object in this namespace.
+                    type: string
+                    maxLength: 253
+                    x-kubernetes-validations:
+                    - message: must be the name of a Kubernetes object in this namespace, such as openstack
+                      rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?([.][a-z0-9]([a-z0-9-]*[a-z0-9])?)*$')
+              site:
+                description: The site whose backups are followed.
+                type: string
+                maxLength: 63
+                x-kubernetes-validations:
+                - message: must be a short name of lower-case letters, digits and -, such as paris-1
+                  rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?$')
+              cloudCredentialsRef:
+                description: Credentials for the OpenStack project that gets the standby volumes. The
+                  project cannot be changed.
+                type: object
+                required:
+                - secretName
+                - cloudName
+                properties:
+                  secretName:
+                    description: Name of a Secret in this namespace that has the OpenStack credentials
+                      under the key clouds.yaml, in the standard format. For a private certificate authority,
+                      add its certificate (PEM) under the key cacert.
+                    type: string
+                    maxLength: 253
+                    x-kubernetes-validations:
+                    - message: must be the name of a Kubernetes object in this namespace, such as openstack
+                      rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?([.][a-z0-9]([a-z0-9-]*[a-z0-9])?)*$')
+                  cloudName:
+                    description: Name of the entry under `clouds:` in clouds.yaml, for example openstack.
+                    type: string
+                    maxLength: 253
+                    x-kubernetes-validations:
+                    - message: must be the name of an entry below `clouds:` in clouds.yaml
+                      rule: self.matches(r'^[^ ]+$')
+                  nodesCloudName:
+                    description: Name of a second entry in the same clouds.yaml, for the project of the
+                      cluster's nodes. Set it to use the Device transport for volumes in another project.
+                      The temporary or new volume is then transferred to the nodes' project while it is
+                      attached.
+                    type: string
+                    maxLength: 253
+                    x-kubernetes-validations:
+                    - message: must be the name of an entry below `clouds:` in clouds.yaml
+                      rule: self.matches(r'^[^ ]+$')
+              selector:
+                description: Selects the volumes that match any entry of volumes, pvcs or namespaces.
+                  If these are empty, all volumes of the site are selected. The limit is 256 volumes.
+                type: object
+                default:
+                  volumes: []
+                  pvcs: []
+                  namespaces: []
+                  exclude: []
+                  tags: {}
+                properties:
+                  volumes:
+                    description: Names or IDs of volumes at the original site.
+                    type: array
+                    items:
+                      type: string
+                      maxLength: 320
+                      minLength: 1
+                    maxItems: 256
+                  pvcs:
+                    description: PVCs at the original site, as NAMESPACE/NAME, or as NAME if the namespace
+                      has the same name as this one.
+                    type: array
+                    items:
+                      type: string
+                      maxLength: 320
+                      minLength: 1
+                    maxItems: 256
+                  namespaces:
+                    description: Selects all PVCs of these namespaces at the original site.
+                    type: array
+                    items:
+                      type: string
+                      maxLength: 253
+                      x-kubernetes-validations:
+                      - message: must be the name of a Kubernetes object in this namespace, such as openstack
+                        rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?([.][a-z0-9]([a-z0-9-]*[a-z0-9])?)*$')
+                    maxItems: 64
+                  exclude:
+                    description: Volumes and PVCs to leave out, in the form of the fields volumes and
+                      pvcs.
+                    type: array
+                    items:
+                      type: string
+                      maxLength: 320
+                      minLength: 1
+                    maxItems: 256
+                  tags:
+                    description: Only backups with all of these tags are used.
+                    type: object
+                    additionalProperties:
+                      type: string
+                      maxLength: 255
+                    maxProperties: 32
+                    x-kubernetes-validations:
+                    - message: a tag's name must have 1 to 63 characters
+                      rule: self.all(key, key.size() >= 1 && key.size() <= 63)
+              volumeType:
+                description: Volume type of new standby volumes. The default is chosen as for a VolumeRestore.
+                type: string
+                maxLength: 255
+                minLength: 1
+              availabilityZone:
+                description: Availability zone of new standby volumes. The default is chosen as for a
+                  VolumeRestore.
+                type: string
+                maxLength: 255
+                minLength: 1
+              mappings:
+                description: Maps volume types, availability zones and StorageClasses of the original
+                  site to those of this site. Use the same mappings in the restore, because it takes only
+                  a standby volume of the type and zone that it needs.
+                type: object
+                properties:
+                  volumeType:
+                    description: 'Maps original volume types to those of this site, for example ssd: nvme.'
+                    type: object
+                    additionalProperties:
+                      type: string
+                      maxLength: 255
+                      minLength: 1
+                    maxProperties: 64
+                    x-kubernetes-validations:
+                    - message: a name must have 1 to 255 characters
+                      rule: self.all(key, key.size() >= 1 && key.size() <= 255)
+                  availabilityZone:
+                    description: 'Maps original availability zones to those of this site, for example
+                      az1: nova.'
+                    type: object
+                    additionalProperties:
+                      type: string
+                      maxLength: 255
+                      minLength: 1
+                    maxProperties: 64
+                    x-kubernetes-validations:
+                    - message: a name must have 1 to 255 characters
+                      rule: self.all(key, key.size() >= 1 && key.size() <= 255)
+                  storageClass:
+                    description: 'Maps original StorageClasses to those of this cluster, for example fast:
+                      premium.'
+                    type: object
+                    additionalProperties:
+                      type: string
+                      maxLength: 255
+                      minLength: 1
+                    maxProperties: 64
+                    x-kubernetes-validations:
+                    - message: a name must have 1 to 255 characters
+                      rule: self.all(key, key.size() >= 1 && key.size() <= 255)
+              interval:
+                description: How often the bank is checked for new backups. Values below 5s count as 5s.
+                type: string
+                default: 1m
+                maxLength: 24
+                x-kubernetes-validations:
+                - message: must be a duration from 1s to 720h (30d) in w, d, h, m and s, such as 15m,
+                    1h30m or 7d
+                  rule: self.matches('^([0-9]{1,2}w([0-9]{1,2}d)?|[0-9]{1,2}d|[0-9]{1,7}[hms])([0-9]{1,7}[hms])*$')
+                    && [duration('0s' + self.find('([0-9]+[hms])+$')).getSeconds() + 86400 * int('0' +
+                    self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
+                    ''))].all(s, s >= 1 && s <= 2592000)
+              maxLag:
+                description: Ready is False while the data of a volume is older than this, for example
+                  2h. If unset, the lag does not affect Ready, and the alert CinderbankStandbyLagging
+                  fires after 26 hours.
+                type: string
+                maxLength: 24
+                x-kubernetes-validations:
+                - message: must be a duration from 1s to 720h (30d) in w, d, h, m and s, such as 15m,
+                    1h30m or 7d
+                  rule: self.matches('^([0-9]{1,2}w([0-9]{1,2}d)?|[0-9]{1,2}d|[0-9]{1,7}[hms])([0-9]{1,7}[hms])*$')
+                    && [duration('0s' + self.find('([0-9]+[hms])+$')).getSeconds() + 86400 * int('0' +
+                    self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
+                    ''))].all(s, s >= 1 && s <= 2592000)
+              deletionPolicy:
+                description: What happens to a standby volume when this object is deleted or no longer
+                  selects it. Retain keeps it, and a VolumeStandby with the same namespace and name can
+                  adopt it. Volumes that were handed over are never deleted.
+                type: string
+                default: Retain
+                enum:
+                - Retain
+                - Delete
+            x-kubernetes-validations:
+            - fieldPath: .bankRef
+              message: bankRef cannot be changed; create another VolumeStandby instead
+              rule: self.bankRef == oldSelf.bankRef
+            - fieldPath: .site
+              message: site cannot be changed; create another VolumeStandby instead
+              rule: self.site == oldSelf.site
+          status:
+            description: The state of the standby. Only the operator writes it.
+            type: object
+            properties:
+              observedGeneration:
+                description: The metadata.generation that this status describes.
+                type: integer
+                format: int64
+                minimum: 0
+              conditions:
+                description: Ready is True if every volume has a verified recovery point and follows the
+                  bank. Synced is True if every volume has the newest complete run. Reconciling is True
+                  while the operator works towards Ready. Stalled is True if manual action is needed.
+                  Accepted is False if the cloud credentials cannot be used.
+                type: array
+                items:
+                  description: A standard Kubernetes condition, which `kubectl wait` and GitOps tools
+                    can read.
+                  type: object
+                  required:
+                  - type
+                  - status
+                  - reason
+                  - message
+                  - lastTransitionTime
+                  properties:
+                    type:
+                      description: Type of the condition, such as Ready, Reconciling or Stalled.
+                      type: string
+                      maxLength: 316
+                    status:
+                      description: 'Status of the condition: True, False or Unknown.'
+                      type: string
+                      enum:
+                      - 'True'
+                      - 'False'
+                      - Unknown
+                    reason:
+                      description: Machine-readable reason in CamelCase. It is stable, so scripts can
+                        rely on it.
+                      type: string
+                      maxLength: 1024
+                      minLength: 1
+                    message:
+                      description: Human-readable explanation, including what to do. The wording may change
+                        in any release.
+                      type: string
+                      maxLength: 32768
+                    lastTransitionTime:
+                      description: When the status of this condition last changed.
+                      type: string
+                      format: date-time
+                    observedGeneration:
+                      description: The metadata.generation that this condition describes.
+                      type: integer
+                      format: int64
+                      minimum: 0
+                maxItems: 16
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
+              project:
+                description: ID, region and Keystone of the OpenStack project of the volumes.
+                type: string
+                maxLength: 1024
+              volumeCount:
+                description: Number of selected volumes.
+                type: integer
+                format: int64
+                minimum: 0
+              readyCount:
+                description: Number of volumes with a verified recovery point.
+                type: integer
+                format: int64
+                minimum: 0
+              oldestSnapshotTime:
+                description: Time of the oldest recovery point. Its age is the lag.
+                type: string
+                format: date-time
+              volumes:
+                description: The standby of each selected volume or PVC.
+                type: array
+                items:
+                  description: The standby of one volume or PVC.
+                  type: object
+                  required:
+                  - source
+                  properties:
+                    source:
+                      description: NAMESPACE/NAME of the backed-up PVC, or the ID of a backed-up volume
+                        without a PVC.
+                      type: string
+                      maxLength: 320
+                      minLength: 1
+                    sourceVolumeID:
+                      description: ID of the backed-up volume.
+                      type: string
+                      maxLength: 1024
+                    name:
+                      description: Name of the backed-up volume.
+                      type: string
+                      maxLength: 1024
+                    state:
+                      description: Filling, Current, Updating, Modified (possibly written by somebody
+                        else), InUse, Failed, HandingOver or UsedUp.
+                      type: string
+                      default: Filling
+                      enum:
+                      - Filling
+                      - Current
+                      - Updating
+                      - Modified
+                      - InUse
+                      - Failed
+                      - HandingOver
+                      - UsedUp
+                    message:
+                      description: Human-readable explanation of the state.
+                      type: string
+                      maxLength: 1024
+                    volumeID:
+                      description: ID of the standby volume in Cinder. Do not attach it.
+                      type: string
+                      maxLength: 64
+                      pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
+                    sizeGiB:
+                      description: Size of the standby volume.
+                      type: integer
+                      format: int64
+                      minimum: 0
+                    volumeType:
+                      description: Volume type of the standby volume.
+                      type: string
+                      maxLength: 1024
+                    availabilityZone:
+                      description: Availability zone of the standby volume.
+                      type: string
+                      maxLength: 1024
+                    requestedType:
+                      description: The volume type that was requested. Unset for the cloud's default.
+                      type: string
+                      maxLength: 1024
+                    requestedZone:
+                      description: The availability zone that was requested. Unset for the cloud's default.
+                      type: string
+                      maxLength: 1024
+                    recoveryPoint:
+                      description: The backup that a failover without the bank gives. It changes when
+                        all volumes of a run have the new backup.
+                      type: object
+                      required:
+                      - backupID
+                      - snapshotTime
+                      - contentHash
+                      - sizeGiB
+                      - transport
+                      properties:
+                        backupID:
+                          description: ID of the backup.
+                          type: string
+                          maxLength: 26
+                          x-kubernetes-validations:
+                          - message: 'must be a backup ID: 26 upper-case letters and digits, as in status.backupID
+                              of a VolumeBackup'
+                            rule: self.matches(r'^[0-9A-HJKMNP-TV-Z]{26}$')
+                        snapshotTime:
+                          description: Time of its snapshot.
+                          type: string
+                          format: date-time
+                        run:
+                          description: The run that made it. The volumes of one run advance together.
+                          type: string
+                          maxLength: 1024
+                        contentHash:
+                          description: Identifies the data of the backup.
+                          type: string
+                          maxLength: 1024
+                        sizeGiB:
+                          description: Size of the volume after the write.
+                          type: integer
+                          format: int64
+                          minimum: 0
+                        transport:
+                          description: The transport that wrote it.
+                          type: string
+                          enum:
+                          - Ceph
+                          - Device
+                        updatedAt:
+                          description: Cinder's updated_at after the write. Empty if a foreign attachment
+                            cannot be ruled out.
+                          type: string
+                          maxLength: 1024
+                        stamp:
+                          description: Digest of the versions of the volume's Ceph objects after the write.
+                          type: string
+                          maxLength: 1024
+                        restore:
+                          description: The VolumeRestore of the update. Its status describes the backup
+                            if the bank is lost.
+                          type: string
+                          maxLength: 1024
+                    target:
+                      description: The backup of the newest complete run.
+                      type: object
+                      required:
+                      - backupID
+                      - snapshotTime
+                      properties:
+                        backupID:
+                          description: ID of the backup.
+                          type: string
+                          maxLength: 26
+                          x-kubernetes-validations:
+                          - message: 'must be a backup ID: 26 upper-case letters and digits, as in status.backupID
+                              of a VolumeBackup'
+                            rule: self.matches(r'^[0-9A-HJKMNP-TV-Z]{26}$')
+                        snapshotTime:
+                          description: Time of its snapshot.
+                          type: string
+                          format: date-time
+                        run:
+                          description: The run that made it. The volumes of one run advance together.
+                          type: string
+                          maxLength: 1024
+                    content:
+                      description: The backup that was last written to the volume. Unset if that write
+                        was interrupted.
+                      type: object
+                      required:
+                      - backupID
+                      - snapshotTime
+                      - contentHash
+                      - sizeGiB
+                      - transport
+                      properties:
+                        backupID:
+                          description: ID of the backup.
+                          type: string
+                          maxLength: 26
+                          x-kubernetes-validations:
+                          - message: 'must be a backup ID: 26 upper-case letters and digits, as in status.backupID
+                              of a VolumeBackup'
+                            rule: self.matches(r'^[0-9A-HJKMNP-TV-Z]{26}$')
+                        snapshotTime:
+                          description: Time of its snapshot.
+                          type: string
+                          format: date-time
+                        run:
+                          description: The run that made it. The volumes of one run advance together.
+                          type: string
+                          maxLength: 1024
+                        contentHash:
+                          description: Identifies the data of the backup.
+                          type: string
+                          maxLength: 1024
+                        sizeGiB:
+                          description: Size of the volume after the write.
+                          type: integer
+                          format: int64
+                          minimum: 0
+                        transport:
+                          description: The transport that wrote it.
+                          type: string
+                          enum:
+                          - Ceph
+                          - Device
+                        updatedAt:
+                          description: Cinder's updated_at after the write. Empty if a foreign attachment
+                            cannot be ruled out.
+                          type: string
+                          maxLength: 1024
+                        stamp:
+                          description: Digest of the versions of the volume's Ceph objects after the write.
+                          type: string
+                          maxLength: 1024
+                        restore:
+                          description: The VolumeRestore of the update. Its status describes the backup
+                            if the bank is lost.
+                          type: string
+                          maxLength: 1024
+                    snapshotID:
+                      description: The snapshot that preserves the recovery point during an update.
+                      type: string
+                      maxLength: 64
+                      pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
+                    update:
+                      description: Name of the VolumeRestore of the current update.
+                      type: string
+                      maxLength: 1024
+                    lease:
+                      description: The VolumeRestore that may write the volume.
+                      type: object
+                      required:
+                      - restore
+                      - uid
+                      - mode
+                      - backupID
+                      properties:
+                        restore:
+                          description: Name of the VolumeRestore.
+                          type: string
+                          maxLength: 1024
+                        uid:
+                          description: UID of the VolumeRestore.
+                          type: string
+                          maxLength: 1024
+                        mode:
+                          description: Its spec.standby.
+                          type: string
+                          enum:
+                          - Auto
+                          - Never
+                          - AsIs
+                          - Update
+                        backupID:
+                          description: The backup that it writes.
+                          type: string
+                          maxLength: 26
+                          x-kubernetes-validations:
+                          - message: 'must be a backup ID: 26 upper-case letters and digits, as in status.backupID
+                              of a VolumeBackup'
+                            rule: self.matches(r'^[0-9A-HJKMNP-TV-Z]{26}$')
+                        stage:
+                          description: Writing, Written, or Released once the VolumeRestore may keep the
+                            volume.
+                          type: string
+                          default: Writing
+                          enum:
+                          - Writing
+                          - Written
+                          - Released
+                    handover:
+                      description: Set once a restore has taken the volume.
+                      type: object
+                      required:
+                      - volumeID
+                      properties:
+                        restore:
+                          description: Name of the VolumeRestore.
+                          type: string
+                          maxLength: 1024
+                        volumeID:
+                          description: ID of the volume. Once it is deleted, a new standby volume is created.
+                          type: string
+                          maxLength: 64
+                          pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
+                        asIs:
+                          description: True if it was taken without the bank. The other volumes of its
+                            run then stay at that run.
+                          type: boolean
+                    failure:
+                      description: Why the volume is not created or updated.
+                      type: object
+                      required:
+                      - reason
+                      - message
+                      - nextTryTime
+                      properties:
+                        reason:
+                          description: Stable, machine-readable reason, for example QuotaTooSmall.
+                          type: string
+                          maxLength: 1024
+                        message:
+                          description: What failed, and what to do about it.
+                          type: string
+                          maxLength: 1024
+                        nextTryTime:
+                          description: When the operator tries again.
+                          type: string
+                          format: date-time
+                    failures:
+                      description: Number of consecutive failures.
+                      type: integer
+                      format: int64
+                      minimum: 0
+                    refusal:
+                      description: For internal use. The last VolumeRestore that was refused.
+                      type: object
+                      required:
+                      - uid
+                      - message
+                      properties:
+                        uid:
+                          description: UID of the VolumeRestore.
+                          type: string
+                          maxLength: 1024
+                        message:
+                          description: Human-readable explanation.
+                          type: string
+                          maxLength: 1024
+                    sequence:
+                      description: For internal use. Numbers the leases, updates and snapshots.
+                      type: integer
+                      format: int64
+                      minimum: 0
+                    blank:
+                      description: For internal use. True from the creation of the volume until it is
+                        filled.
+                      type: boolean
+                    supportsSnapshots:
+                      description: True once the storage backend has created a snapshot of the volume.
+                      type: boolean
+                    obsoleteVolumeIDs:
+                      description: Former standby volumes that are being deleted.
+                      type: array
+                      items:
+                        type: string
+                        maxLength: 64
+                        pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
+                      maxItems: 64
+                maxItems: 256
+            default:
               conditions:
               - type: Ready
                 status: Unknown

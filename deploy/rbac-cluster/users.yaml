@@ -16,7 +16,7 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
 - apiGroups: ["cinderbank.io"]
-  resources: ["volumebackups", "volumerestores", "backupbanks", "bankchecks", "volumebackuppolicies", "recoverypoints"]
+  resources: ["volumebackups", "volumerestores", "backupbanks", "bankchecks", "volumebackuppolicies", "volumestandbys", "recoverypoints"]
   verbs: ["get", "list", "watch"]
 ---
 # Source: cinderbank/templates/users.yaml
@@ -31,7 +31,7 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
 - apiGroups: ["cinderbank.io"]
-  resources: ["volumebackups", "volumerestores", "backupbanks", "bankchecks", "volumebackuppolicies"]
+  resources: ["volumebackups", "volumerestores", "backupbanks", "bankchecks", "volumebackuppolicies", "volumestandbys"]
   verbs: ["create", "update", "patch", "delete", "deletecollection"]
 - apiGroups: ["cinderbank.io"]  # only the operator writes RecoveryPoints, and it recreates deleted ones
   resources: ["recoverypoints"]

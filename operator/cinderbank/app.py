@@ -33,6 +33,8 @@ from cinderbank.controllers.policy.reconciler import PolicyReconciler
 from cinderbank.controllers.pvc.populator import CLAIM_LIST, Populator
 from cinderbank.controllers.runs.devices import delete_device
 from cinderbank.controllers.runs.reconciler import BackupReconciler, RestoreReconciler, is_in_set
+from cinderbank.controllers.standby.borrowers import Borrowers
+from cinderbank.controllers.standby.reconciler import StandbyReconciler
 from cinderbank.errors import CinderbankError, Forbidden
 from cinderbank.jobs.job import CHECK, COLLECTION, TRANSFER, Kind
 from cinderbank.jobs.processes import JobProcesses
@@ -51,11 +53,13 @@ from cinderbank.kube.objects import (
     VOLUME_BACKUP,
     VOLUME_BACKUP_POLICY,
     VOLUME_RESTORE,
+    VOLUME_STANDBY,
     Key,
     Raw,
     key_of,
 )
 from cinderbank.kube.pvc.watch import ClaimWatches
+from cinderbank.kube.standby_watch import StandbyWatch
 from cinderbank.kube.status_writer import KubeEvents, StatusWriter, WriteLimit
 from cinderbank.kube.watch import Informer, Resync
 from cinderbank.kube.work_queue import RunQueue, Work, Workers, WorkQueue, reconcile
@@ -102,7 +106,7 @@ def run_operator(settings: Settings) -> int:
         api = connect(
             settings.kube_connect_timeout_seconds,
             settings.kube_read_timeout_seconds,
-            pool_size=settings.max_concurrent_ticks + 5 + len(settings.namespaces),  # each watch of claims holds one
+            pool_size=settings.max_concurrent_ticks + 6 + 2 * len(settings.namespaces),  # each ListWatch holds one
         )
         lease = None
         if is_in_pod():
@@ -155,7 +159,10 @@ class Operator:
         self._context = context = self._make_context(api)
         backups, restores, banks = BackupReconciler(context), RestoreReconciler(context), BankReconciler(context)
         copies, errors = CopyReconciler(context, banks.reconcile), ErrorReporter(context)
+        borrowers = Borrowers(lambda key: self._queue.wake(key, SET_WAKE_SECONDS))
+        standbys = StandbyReconciler(context, borrowers)
         self._works: dict[str, Work] = {
+            VOLUME_STANDBY: partial(errors.run, standbys.reconcile),
             VOLUME_BACKUP_POLICY: PolicyReconciler(context).reconcile,  # it reports its failures itself
             BACKUP_BANK: partial(errors.run, copies.reconcile),
             VOLUME_BACKUP: partial(errors.run, BackupCopies(context, backups.reconcile).reconcile),
@@ -171,7 +178,9 @@ class Operator:
             _Observer(self._populator.forget, lambda _, raw: self._populator.see(raw)),
             _Observer(backups.forget, backups.see, lambda it, _: it.must_run and it.key.kind == VOLUME_BACKUP),
             _Observer(restores.forget, restores.see, lambda it, _: it.must_run and it.key.kind == VOLUME_RESTORE),
-            *(_Observer(each.forget) for each in (errors, banks, copies, *self._jobs)),  # last: ending a job may fail
+            *(_Observer(each.forget) for each in (errors, banks, copies, standbys)),
+            *(_Observer(each.forget) for each in self._jobs),  # late: ending a job may fail
+            _Observer(borrowers.forget, borrowers.see),
         ]
         self._namespaces = namespaces = Namespaces(
             api, settings.namespaces, context.clock, on_listed=self._on_listed, on_change=self._on_namespace
@@ -224,6 +233,9 @@ class Operator:
         self._context.events.start()
         self._informer.start()
         self._claim_watches.start(self._stop)
+        for namespace in self._settings.namespaces or (None,):
+            watch = StandbyWatch(self._context.api, namespace, self._on_event)
+            threading.Thread(target=watch.run, args=(self._stop,), name="standbys", daemon=True).start()
         self._workers.start()
         self._resync.start()
         while not self._stop.wait(1.0):
@@ -435,6 +447,7 @@ class Operator:
             "bank_intact": inventory.banks_intact(),
             "bank_copy_lag_seconds": inventory.copy_lags(),
             **inventory.policies(),
+            **inventory.standbys(),
             "unprotected_volumes": inventory.unprotected_counts(),
             "namespace_served": self._namespaces.served(),
             "queue_depth": {(): self._queue.depth()},

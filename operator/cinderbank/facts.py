@@ -68,6 +68,9 @@ class VolumeFacts:
     """Set only for an encrypted volume that is backed up, or whose key is stored with its backup."""
     server_ids: tuple[str, ...] = ()
     """The servers that it is attached to."""
+    attachment_ids: tuple[str, ...] = field(default=(), compare=False, kw_only=True)
+    updated_at: str = field(default="", compare=False, kw_only=True)
+    """Verbatim. It changes with the status, so with each attachment."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -379,6 +382,17 @@ class LostRanges:
 
 
 @dataclass(frozen=True, slots=True)
+class Updated:
+    """The result of updating a standby volume."""
+
+    compared_all: bool
+    foreign_bytes: int = 0
+    """Size of the chunks that matched neither the old backup nor the new one."""
+    stamp: str = ""
+    """Changes with every later write. Empty if the transport has no stamps."""
+
+
+@dataclass(frozen=True, slots=True)
 class TransferSucceeded:
     progress: TransferProgress
     content_hash: str
@@ -389,6 +403,7 @@ class TransferSucceeded:
     """For a drill: true if every byte of the scratch volume was compared with the backup."""
     different: LostRanges | None = None
     """For a drill: the chunks that differ. None if all bytes are the same."""
+    update: Updated | None = field(default=None, kw_only=True)
 
 
 TransferFacts = JobAbsent | JobRunning[TransferProgress] | TransferSucceeded | JobFailed

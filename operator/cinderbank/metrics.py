@@ -49,6 +49,9 @@ GAUGES = {
             " one, it is the time for which copying has been failing, or 0."
         ),
     ),
+    "standby_ready": (NAMED, "1 if the VolumeStandby is Ready, else 0."),
+    "standby_lag_seconds": (NAMED, "Age of the oldest recovery point of the VolumeStandby. Missing while it has none."),
+    "standby_max_lag_seconds": (NAMED, "spec.maxLag of the VolumeStandby, or 26 hours if that is unset."),
     "policy_rpo_met": (
         NAMED,
         "1 if the newest good backup of every volume is younger than spec.rpo, else 0. Missing while that is unknown.",

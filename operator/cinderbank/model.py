@@ -384,7 +384,7 @@ class Resource:
     status_default: dict[str, Any] = field(default_factory=dict)
     """The status of a new object, before the operator has seen it."""
     watched: bool = True
-    """False for a kind whose objects the operator creates and does not work on. There may be ten thousand of them."""
+    """False for a kind that kopf does not watch: the operator does not work on it, or must run without access to it."""
 
     @property
     def crd_name(self) -> str:

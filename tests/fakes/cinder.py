@@ -287,6 +287,23 @@ class FakeCinder:
             volume = self._volume(volume_id)
             volume.name, volume.metadata = name, dict(metadata)
 
+    def set_description(self, volume_id, description):
+        with self._faults.effect("set_description"):
+            self._volume(volume_id).description = description
+
+    def add_metadata(self, volume_id, metadata):
+        with self._faults.effect("add_metadata"):
+            require_valid(metadata)
+            self._volume(volume_id).metadata.update(metadata)
+
+    def extend_volume(self, volume_id, size_gib):
+        with self._faults.effect("extend_volume"):
+            volume = self._volume(volume_id)
+            if volume.status != "available" or size_gib <= volume.size_gib:
+                raise Conflict(f"volume {volume_id} is {volume.status} and has {volume.size_gib} GiB")
+            volume.status, volume.size_gib = "extending", size_gib
+            volume.next = [(self.cloud.after(1), "available")]
+
     def offer_volume(self, volume_id: VolumeId) -> VolumeOffer:
         with self._faults.effect("offer_volume"):
             self._change(self._volume(volume_id), "available", "awaiting-transfer")

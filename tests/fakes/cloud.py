@@ -55,6 +55,14 @@ class Volume:
     told_on_error: tuple[str, str] | None = ("VOLUME_VOLUME_001_003", "no weighed backends")
     encryption: VolumeEncryption | None = None
 
+    def __setattr__(self, name, value):
+        """Counts the changes that Cinder's updated_at shows, and the attachments."""
+        own = vars(self)
+        if name in ("status", "name", "description", "size_gib", "project") and own.get(name) != value:
+            own["changes"] = own.get("changes", 0) + 1
+            own["attachments"] = own.get("attachments", 0) + (value == "in-use")
+        own[name] = value
+
     def facts(self) -> VolumeFacts:
         return VolumeFacts(
             id=self.id,
@@ -71,6 +79,8 @@ class Volume:
             metadata=dict(self.metadata),
             image_metadata=dict(self.image_metadata),
             server_ids=self.server_ids,
+            attachment_ids=(f"attachment-{self.attachments}",) * (self.status in ("in-use", "detaching")),
+            updated_at=f"change {self.changes}",
         )
 
 
@@ -252,6 +262,9 @@ class FakeCloud:
         now = self.clock.now()
         self.messages.append(UserMessage(event_id, text, resource_id, now, f"req-{resource_id}"))
 
+    flattens_clones = False
+    """Cinder's RBD driver does that since 2023.2, so that their snapshot can be deleted."""
+
     def settle(self) -> None:
         """Apply all changes that are due."""
         now = self.clock.now()
@@ -275,7 +288,7 @@ class FakeCloud:
 
     def _snapshot_becomes(self, snapshot: Snapshot, status: str) -> None:
         children = [v for v in self.volumes.values() if v.parent == snapshot.id]
-        if status == "gone" and children:
+        if status == "gone" and children and not self.flattens_clones:
             snapshot.status = "available"
             self.tell("VOLUME_VOLUME_SNAPSHOT_010_015", "snapshot is busy", snapshot.id)
             return

@@ -31,7 +31,7 @@ ADMITTED = {
 }
 """The kinds that the control plane acts on, and what the API server adds to a new object."""
 SPECS = {each.kind: structural_schema(each.spec) for each in RESOURCES}
-WATCHED = {each.kind for each in RESOURCES if each.watched} | {CLAIM}
+WATCHED = {each.kind for each in RESOURCES if each.watched} | {CLAIM, "VolumeStandby"}
 LISTS = {*PLURALS, "persistentvolumeclaims", "pods", "events"}
 
 

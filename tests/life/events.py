@@ -17,6 +17,7 @@ from tests.life.claim_events import CLAIM_ACTS
 from tests.life.clock import HOUR, MINUTE
 from tests.life.other_site import fail_over_and_back
 from tests.life.promises import EXPIRY, asking_for
+from tests.life.recovery_site import fail_over_to_a_standby
 from tests.life.second_cluster import SecondCluster
 from tests.life.team import DISKS, PODS, SITE
 
@@ -302,6 +303,7 @@ ACTS = (
     apply_a_policy_that_adopts_and_expires,
     *CLAIM_ACTS,
     fail_over_and_back,
+    fail_over_to_a_standby,
     restore_the_claims,
     restore_the_server,
     restore_by_name,

@@ -70,7 +70,7 @@ def run_policy(site):
     site.run(10 * MINUTE)
 
 
-def _protect(life):
+def protect(life):
     """Runs the policy until it has backed up the present volumes. An earlier act may have prepared a failure."""
     since = life.site.clock.now()
     for _ in range(6):
@@ -96,7 +96,7 @@ def fail_over_and_back(life):
     site.clock.advance(life.rng.choice((1, 14, 14)) * HOUR)
     life.promises.can_clean_since = site.clock.now()
     site.restart()
-    _protect(life)
+    protect(life)
     plan = "restore", *BY_LABEL, "--replace", "--dry-run", "-o", "json"
     done = site.command(*plan)
     refusals = done.out.count("--site site-a or --site site-b")
@@ -113,7 +113,7 @@ def fail_over_and_back(life):
     assert done.code == 0, f"failback: {done.text}"
     team.scale(1)
     life.promises.claims_have(wanted)
-    newest, done = _protect(life), site.command(*plan)
+    newest, done = protect(life), site.command(*plan)
     planned = {row["backupID"] for row in json.loads(done.out)["plan"]}
     assert planned == {each.id for each in newest}, f"failback: the PVCs do not lead to A again. {done.text}"
 

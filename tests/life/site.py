@@ -125,6 +125,7 @@ class FakeClouds:
             "glance": FakeGlance(cloud),
             "nova": FakeNova(cloud),
             "key_manager": FakeKeyManager(cloud),
+            "connection": SimpleNamespace(session=SimpleNamespace(verify=True, get_project_id=lambda: "project")),
         }
 
     def open(self, namespace, secret_name, cloud_name):
@@ -177,9 +178,11 @@ class OnFakes(Operator):
 
     def __init__(self, site):
         self.site, self.dozing, self.stages = site, {}, {}
-        super().__init__(load_settings(SETTINGS), Mortal(site), site.folder, threading.Event())
+        super().__init__(load_settings(site.settings), Mortal(site), site.folder, threading.Event())
         site.kube.changed.clear()
         self._resync.run_once()
+        for raw in site.all("VolumeStandby"):
+            self._on_event(False, raw)
 
     def _runner(self, api, kind, *slots, **spare):
         return self.site.jobs[kind.name]
@@ -231,6 +234,8 @@ class OnFakes(Operator):
 
 
 class Site:
+    settings, job_runner = SETTINGS, Jobs
+
     def __init__(self, clock, rng, folder, is_served=True):
         """With `is_served`, commands reach this cluster."""
         self.clock, self.folder, self.faults = clock, folder, LastingFaults()
@@ -242,7 +247,7 @@ class Site:
         self.plane = ControlPlane(self.kube, self.cloud, self.fate)
         self.kill_chance = 0
         self.stores = defaultdict(lambda: Store(clock, self.faults))
-        self.jobs = defaultdict(lambda: Jobs(self))
+        self.jobs = defaultdict(lambda: self.job_runner(self))
         self.ticks = defaultdict(int)
         self.on_backup = self.on_tick = lambda *_: None
         self.beside = []

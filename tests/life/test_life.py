@@ -22,6 +22,7 @@ APPLIED = {
     "undone",
     "rebuilt",
     "failed back",
+    "standby",
     "kept",
     "cluster copied",
 }

@@ -6,16 +6,16 @@ metadata:
   labels: {{- include "cinderbank.labels" . | nindent 4 }}
 rules:
 - apiGroups: ["cinderbank.io"]  # watch the custom resources
-  resources: ["volumebackups", "volumerestores", "backupbanks", "bankchecks", "volumebackuppolicies"]
+  resources: ["volumebackups", "volumerestores", "backupbanks", "bankchecks", "volumebackuppolicies", "volumestandbys"]
   verbs: ["get", "list", "watch"]
 - apiGroups: ["cinderbank.io"]  # our finalizer; cancel and deletionPolicy of the backups that a policy has made
-  resources: ["volumebackups", "volumerestores", "volumebackuppolicies"]
+  resources: ["volumebackups", "volumerestores", "volumebackuppolicies", "volumestandbys"]
   verbs: ["patch"]
-- apiGroups: ["cinderbank.io"]  # create and delete the backups, drills and checks of policies and banks
+- apiGroups: ["cinderbank.io"]  # create and delete the backups, drills, checks and updates of policies, banks and standbys
   resources: ["volumebackups", "volumerestores", "bankchecks"]
   verbs: ["create", "delete"]
 - apiGroups: ["cinderbank.io"]  # report the status
-  resources: ["volumebackups/status", "volumerestores/status", "backupbanks/status", "bankchecks/status", "volumebackuppolicies/status"]
+  resources: ["volumebackups/status", "volumerestores/status", "backupbanks/status", "bankchecks/status", "volumebackuppolicies/status", "volumestandbys/status"]
   verbs: ["patch"]
 - apiGroups: ["cinderbank.io"]  # maintain the catalog of each bank
   resources: ["recoverypoints"]

@@ -8,6 +8,7 @@ from cinderbank.api.recovery_point import RECOVERY_POINT
 from cinderbank.api.volume_backup import VOLUME_BACKUP
 from cinderbank.api.volume_backup_policy import VOLUME_BACKUP_POLICY
 from cinderbank.api.volume_restore import VOLUME_RESTORE
+from cinderbank.api.volume_standby import VOLUME_STANDBY
 from cinderbank.model import Resource
 
 RESOURCES: tuple[Resource, ...] = (
@@ -17,6 +18,7 @@ RESOURCES: tuple[Resource, ...] = (
     BANK_CHECK,
     VOLUME_BACKUP_POLICY,
     RECOVERY_POINT,
+    VOLUME_STANDBY,
 )
 """All our kinds, in the order of the reference, in which they are also listed: what a policy has created comes before the
 policy."""

@@ -31,6 +31,7 @@ from cinderbank.api.recovery_point import RecoveryPointSpec, RecoveryPointStatus
 from cinderbank.api.volume_backup import VOLUME_NAME_ANNOTATION, VolumeBackupSpec, VolumeBackupStatus
 from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec, VolumeBackupPolicyStatus
 from cinderbank.api.volume_restore import VolumeRestoreSpec, VolumeRestoreStatus
+from cinderbank.api.volume_standby import VolumeStandbySpec, VolumeStandbyStatus
 from cinderbank.model import ApiModel, Condition, Conditions, Time
 from cinderbank.runs.state import Phase
 
@@ -172,10 +173,14 @@ class VolumeRestore(Object[VolumeRestoreSpec, VolumeRestoreStatus]):
     spec_model, status_model = VolumeRestoreSpec, VolumeRestoreStatus
 
 
+class VolumeStandby(Object[VolumeStandbySpec, VolumeStandbyStatus]):
+    spec_model, status_model = VolumeStandbySpec, VolumeStandbyStatus
+
+
 Run = VolumeBackup | VolumeRestore
 Task = VolumeBackup | VolumeRestore | BankCheck
 """The kinds that have a phase, and end."""
-Ours = BackupBank | BankCheck | RecoveryPoint | VolumeBackup | VolumeBackupPolicy | VolumeRestore
+Ours = BackupBank | BankCheck | RecoveryPoint | VolumeBackup | VolumeBackupPolicy | VolumeRestore | VolumeStandby
 
 _BY_KIND: dict[str, type[Ours]] = {each.__name__: each for each in get_args(Ours)}
 

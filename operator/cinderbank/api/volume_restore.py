@@ -9,7 +9,7 @@ from pydantic import BeforeValidator, Field, PlainSerializer, WithJsonSchema, mo
 
 from cinderbank import facts
 from cinderbank.api.compat import ByteBounds, Difference, DrillStatus
-from cinderbank.api.run_status import UNSEEN, AccessModes, RunStatus, StorageClassName
+from cinderbank.api.run_status import UNSEEN, AccessModes, Metadata, RunStatus, StorageClassName
 from cinderbank.api.volume_backup import CancelSwitch, RetryLimit, ShortName, Timeouts
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import MAX_LOST_RANGES, BackupId, BackupSelector, Named
@@ -43,6 +43,7 @@ from cinderbank.model import (
 from cinderbank.restore.drill import read_back_as
 from cinderbank.restore.placement import Wanted
 from cinderbank.restore.pvc_state import MOST_CAUSE_CHARACTERS, MOST_MEMBERS, ClaimMode, Decision, SwapStage, Undone
+from cinderbank.restore.standby_state import StandbyMode, StandbyStage
 from cinderbank.restore.steps import ClaimRequest, OnDelete, RestoreMemory, RestoreRequest
 from cinderbank.runs import intents, state
 from cinderbank.runs.pvc.interface import MOST_FIELDS_CHARACTERS, FileSystem, ReclaimPolicy, VolumeMode, is_object_name
@@ -50,6 +51,7 @@ from cinderbank.runs.pvc.interface import MOST_FIELDS_CHARACTERS, FileSystem, Re
 CinderText = Annotated[str, Field(max_length=255)]
 """Cinder's limit for names, descriptions and metadata values."""
 Name = Annotated[str, Field(min_length=1, max_length=255)]
+SourceName = Annotated[str, Field(min_length=1, max_length=320)]
 
 
 class Warned(ApiModel):
@@ -321,6 +323,47 @@ class SwapStatus(ApiModel):
     """When the replacement of the volume last made progress."""
 
 
+class StandbyResult(ApiModel):
+    """The result of the job."""
+
+    compared_all: bool
+    """True if every chunk of the volume was compared with the backup."""
+    foreign_bytes: Count = 0
+    """Size of the chunks that matched neither the old backup nor the new one, and were repaired."""
+    stamp: Word = ""
+    """Digest of the versions of the volume's Ceph objects."""
+
+
+class StandbyUse(ApiModel):
+    """The use of a standby volume."""
+
+    name: ObjectName
+    """Name of the VolumeStandby."""
+    source: SourceName
+    """The entry in its status.volumes."""
+    stage: StandbyStage = StandbyStage.WAITING
+    """Waiting for the volume, Leased while it is written, Written, and then Taken. Returned means that the restore has
+    left the volume to the standby."""
+    tags: Metadata | None = None
+    """Tags of the backup. An update keeps them for a failover without the bank."""
+    backup_name: Word = ""
+    """Name of the backup, which an update keeps for the same purpose."""
+    lease: Count = 0
+    """For internal use. Number of the lease."""
+    updated_at: Word = ""
+    """For internal use. Cinder's updated_at of the volume when it was last read."""
+    attachment_id: Word = ""
+    """For internal use. The attachment of the job."""
+    has_started: bool = Field(alias="started", default=False)
+    """True once a job may have written to the volume."""
+    has_base: bool = False
+    """True if Cinder's record proves that the volume still had the previous backup when the job started."""
+    is_untouched: bool = Field(alias="untouched", default=False)
+    """True if Cinder's record shows no foreign attachment since the last job started."""
+    result: StandbyResult | None = None
+    """The result of the job. Unset if none was needed."""
+
+
 class VolumeRestoreStatus(RunStatus):
     """The state of the restore. Only the operator writes it."""
 
@@ -348,6 +391,8 @@ class VolumeRestoreStatus(RunStatus):
     """Size of the new volume in GiB, if its PVC requires more than spec.target.sizeGiB or the size of the backup."""
     is_empty: bool | None = Field(alias="empty", default=None)
     """True if the PVC gets an empty volume, because emptyIfNone is set and the bank has no backup of it."""
+    standby: StandbyUse | None = None
+    """The VolumeStandby whose volume the restore uses, or would use without spec.dryRun."""
     drill: DrillStatus | None = None
     """Deprecated: use status.transport, status.different and condition Verified. Unset with the Device transport."""
     manifest_digest: Annotated[str, Field(max_length=128, pattern="^[a-z0-9]+:[0-9a-f]+$")] | None = None
@@ -537,7 +582,12 @@ class VolumeRestoreSpec(ApiModel):
             f" || ({_HAS_MODE} && self.target.persistentVolumeClaim.mode == 'Reserve')",
             "source.bank.emptyIfNone needs target.persistentVolumeClaim with the mode Reserve",
         ),
-        *(immutable(each, _ANEW) for each in ("timeouts", "retryLimit", "transport", "salvage")),
+        *(immutable(each, _ANEW) for each in ("timeouts", "retryLimit", "transport", "salvage", "standby")),
+        rule(
+            "!has(self.standby) || self.standby in ['Auto', 'Never'] || !(has(self.drill) && self.drill"
+            " || has(self.salvage) && self.salvage)",
+            "drill and salvage never use a standby volume; remove standby",
+        ),
         one_way("cancel", "cancel cannot be set back to false; " + _ANEW),
     )
 
@@ -569,6 +619,11 @@ class VolumeRestoreSpec(ApiModel):
     salvage: bool = False
     """If true, a damaged backup is restored as far as possible. Missing data is replaced by zeros and listed in
     status.lost. By default the restore of a damaged backup fails, and no volume is created."""
+    standby: StandbyMode | None = None
+    """Whether the restore takes the volume of a VolumeStandby. Auto (the default) takes one of the same namespace,
+    project, volume type and zone, and applies what is missing. Never leaves the standby alone, for a practice restore.
+    AsIs takes the standby's recovery point without reading the bank. Update is set only by a VolumeStandby. See
+    docs/standby.md."""
     cancel: CancelSwitch = False
     timeouts: Timeouts = Timeouts()
     """Timeouts of the individual steps, for example 90s, 15m or 1h30m."""
@@ -597,6 +652,7 @@ class VolumeRestoreSpec(ApiModel):
             dry_run=self.dry_run,
             drill=self.drill,
             salvage=self.salvage,
+            standby=self.standby or StandbyMode.AUTO,
             claim=None if claim is None else claim.to_request(self.mappings),
             undoes=None if self.source.undo_ref is None else Undone(self.source.undo_ref.name),
             empty_in_bank=None if bank is None or bank.empty_if_none is None else bank.empty_if_none.bank_id,

@@ -6,6 +6,7 @@ because they have missed changes (ceph/ceph#44483 and #52109).
 
 from __future__ import annotations
 
+import hashlib
 from collections.abc import Iterator
 from contextlib import ExitStack
 from ctypes import byref, c_int64, c_uint64, c_void_p
@@ -41,6 +42,17 @@ def chunk_stamps(image: Image, geometry: Geometry) -> Iterator[bytes]:
         yield HOLE if is_hole else stamp_of(f"{identity} {offset} {length} {own}")
 
 
+def image_stamp(image: Image) -> str:
+    """Return a digest that changes with every write, but not when the image grows. Empty unless the layout is standard."""
+    if not image.layout.is_standard:
+        return ""
+    digest = hashlib.sha256()
+    for stamp in chunk_stamps(image, Geometry(image.size_bytes)):
+        if stamp != HOLE:
+            digest.update(stamp)
+    return digest.hexdigest()[:32]
+
+
 def _versions(image: Image, numbers: range) -> list[Version]:
     requests = [(c_void_p(), c_uint64(), c_int64()) for _ in numbers]
     with (
@@ -48,7 +60,8 @@ def _versions(image: Image, numbers: range) -> list[Version]:
         translated(f"read the object versions of {image.name}"),
         ExitStack() as completions,
     ):
-        call("rados_ioctx_snap_set_read", pool, image.snapshot_number)
+        if image.snapshot_number is not None:
+            call("rados_ioctx_snap_set_read", pool, image.snapshot_number)
         # librados writes into the requests, so each is awaited, also after an error.
         with ExitStack() as in_flight:
             for number, (completion, size, mtime) in zip(numbers, requests, strict=True):

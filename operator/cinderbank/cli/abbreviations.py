@@ -5,10 +5,12 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from itertools import takewhile
 
+_STATEFULSET = {"--st": "--statefulset", "--sta": "--statefulset"}
 RELEASED = {
     "init": {"--a": "--access-key-id-file"},
     "backup": {"--d": "--description"},
-    "restore": {"--cla": "--claim", "--clai": "--claim", "--all-": "--all-namespaces"},
+    "restore": {"--cla": "--claim", "--clai": "--claim", "--all-": "--all-namespaces", **_STATEFULSET},
+    "rollback": _STATEFULSET,
     "get": {"--c": "--context"},
     "bank ls": {"--a": "--all"},
     "bank stats": {"--o": "--output"},

@@ -84,7 +84,7 @@ def _names(option: str, words: list[str]) -> Iterable[str]:
 
     cluster = cluster_of(parser_of("cinderbank", "", CLUSTER).parse_known_args(words)[0])
     if option == "objects":
-        return [title(raw) for kind in WORDS if kind != KINDS["point"] for raw in cluster.all(kind)]
+        return [title(raw) for kind in WORDS if kind != KINDS["point"] for raw in cluster.all_if_served(kind)]
     if option == "--bank":
         return [BackupBank(raw).metadata.name for raw in cluster.all(KINDS["bank"])]
     points = map(RecoveryPoint, cluster.all(KINDS["point"]))

@@ -9,7 +9,16 @@ from dataclasses import asdict
 from datetime import UTC, datetime
 
 from cinderbank.api.run_status import shown_bytes
-from cinderbank.api.view import BackupBank, Run, VolumeBackup, VolumeBackupPolicy, VolumeRestore, time_of, typed
+from cinderbank.api.view import (
+    BackupBank,
+    Run,
+    VolumeBackup,
+    VolumeBackupPolicy,
+    VolumeRestore,
+    VolumeStandby,
+    time_of,
+    typed,
+)
 from cinderbank.cli.cluster import OBJECTS, cluster_of, print_labeled, problem_lines
 from cinderbank.cli.command import CLUSTER, OUTPUT, options
 from cinderbank.cli.exit_codes import OK
@@ -77,6 +86,9 @@ def _facts(raw: Raw) -> Iterator[tuple[str, object]]:
         yield from _facts_of_run(found)
     if isinstance(found, VolumeBackupPolicy):
         yield from _facts_of_policy(found)
+    for each in found.status.volumes if isinstance(found, VolumeStandby) else ():
+        point = f", snapshot of {each.recovery_point.snapshot_at:%F %T}Z" if each.recovery_point else ""
+        yield "Volume:", f"{each.source} ({each.name}): {each.state}{point}; {each.message or each.volume_id}"
     if isinstance(found, BackupBank):
         yield "Points:", catalogue_state(raw)
     if all(each.reason != found.condition("Ready").reason for each in problems(raw)):

@@ -62,10 +62,11 @@ def get(arguments: argparse.Namespace) -> int:
         )
     kinds = [kind_named(word)] if word else [kind for kind in WORDS if kind != RECOVERY_POINT]
     cluster, names = cluster_of(arguments), {name, *arguments.names} - {""}
+    listed = cluster.all if word else cluster.all_if_served
     found = [
         raw
         for kind in kinds
-        for raw in sorted(cluster.all(kind, arguments.selector, everywhere=arguments.all_namespaces), key=moment_of)
+        for raw in sorted(listed(kind, arguments.selector, everywhere=arguments.all_namespaces), key=moment_of)
         if (not names or names & names_of(raw)) and (not arguments.problems or needs_attention(raw))
     ]
     if kinds == [RECOVERY_POINT]:

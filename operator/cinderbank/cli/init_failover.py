@@ -22,6 +22,7 @@ from cinderbank.errors import InvalidSpec, format_names
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_BACKUP_POLICY, VOLUME_RESTORE, Raw
 from cinderbank.lineage import CSI_CLAIM_NAMESPACE
 from cinderbank.policy.volume_selection import POLICY_LABEL, TRIGGER_LABEL, VOLUME_LABEL, trigger_digest
+from cinderbank.restore.standby_state import StandbyMode
 
 MOST_IDS = 256
 """In the selector of one policy."""
@@ -35,7 +36,8 @@ def restores_from(cluster: Cluster, bank: str, site: str) -> list[Raw]:
     made_here = {VolumeRestore(raw).status.created_volume_id for raw in restores}
     for raw in restores:
         spec, resolved = VolumeRestore(raw).spec, VolumeRestore(raw).status.resolved
-        if not resolved or resolved.bank_name != bank or spec.dry_run or spec.drill or ClaimRestore(raw).is_given_up:
+        makes_none = spec.dry_run or spec.drill or spec.standby is StandbyMode.UPDATE
+        if not resolved or resolved.bank_name != bank or makes_none or ClaimRestore(raw).is_given_up:
             continue
         source = VolumeRestore(raw).status.source
         if resolved.site == site and not (source and source.id in made_here):

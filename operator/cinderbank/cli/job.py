@@ -41,6 +41,8 @@ from cinderbank.ports.jobs import (
     CompareTransfer,
     CopyTransfer,
     RestoreTransfer,
+    Transfer,
+    UpdateTransfer,
     volume_in,
 )
 from cinderbank.process import secret_files
@@ -52,6 +54,7 @@ from cinderbank.transfer.backup import run_backup
 from cinderbank.transfer.copy import run_copy
 from cinderbank.transfer.progress import ProgressMeter
 from cinderbank.transfer.restore import run_compare, run_restore
+from cinderbank.transfer.update import run_update
 
 log = logging.getLogger(__name__)
 
@@ -191,10 +194,7 @@ def do(job: Job, file: Path | None = None) -> Result | JobFailed:
 
 
 def _transfer(
-    request: BackupTransfer | RestoreTransfer | CompareTransfer | CopyTransfer,
-    access: JobAccess,
-    opened: ExitStack,
-    open_bank: Callable[[int], StoredBank],
+    request: Transfer, access: JobAccess, opened: ExitStack, open_bank: Callable[[int], StoredBank]
 ) -> TransferSucceeded:
     volume = volume_in(request)
     meter = ProgressMeter((volume or request).size_bytes, tell)
@@ -220,6 +220,8 @@ def _transfer(
         case CompareTransfer():
             found = run_compare(request, bank, glance, meter)
             return TransferSucceeded(meter.now(), found.content_hash, compared=True, different=found.lost)
+        case UpdateTransfer():
+            return run_update(request, bank, meter)
         case RestoreTransfer():
             restored = run_restore(request, bank, glance, meter)
             return TransferSucceeded(meter.now(), restored.content_hash, restored.lost)

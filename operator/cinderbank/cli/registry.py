@@ -27,6 +27,7 @@ SECTIONS = {
         "restore": Command("restore.command", "restore backups as new volumes or PVCs"),
         "rollback": Command("restore.rollback", "roll PVCs back to a backup in place, or undo a rollback"),
         "schedule": Command("schedule", "create or change a backup schedule and its retention"),
+        "standby": Command("standby", "keep volumes ready for a fast failover"),
         "get": Command("get", "list volumes, backups, restores, policies and other objects"),
         "delete": Command("delete", "delete backups with their data, policies and other objects"),
         "ui": Command("ui", "serve the web UI on localhost"),

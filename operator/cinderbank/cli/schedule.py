@@ -46,7 +46,9 @@ from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_BACKUP_POLICY, Raw
 from cinderbank.policy.volume_selection import POLICY_LABEL, select
 
 WIDTH = 15
-_NAME = text(lambda given: bool(re.fullmatch("[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?", given)), "name: use a-z, 0-9 and -")
+OBJECT_NAME = text(
+    lambda given: bool(re.fullmatch("[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?", given)), "name: use a-z, 0-9 and -"
+)
 
 
 @options(
@@ -71,7 +73,7 @@ _NAME = text(lambda given: bool(re.fullmatch("[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?
         help="back up every volume of the project, including future ones",
     ),
     names("--exclude", "skip the volumes with this name, ID or pattern", "VOLUME"),
-    Option("--name", type=_NAME, help="name of the policy (default: derived from what it selects)"),
+    Option("--name", type=OBJECT_NAME, help="name of the policy (default: derived from what it selects)"),
     [
         Option(
             "--daily-at",
@@ -139,7 +141,7 @@ def schedule(arguments: argparse.Namespace) -> int:
     with redirect_stdout(sys.stdout if arguments.dry_run and arguments.output != "json" else sys.stderr):
         _show(body, runs, named)
         if old:
-            print_labeled(_changes(old["spec"], spec), width=WIDTH)
+            print_labeled(spec_changes(old["spec"], spec), width=WIDTH)
             print_labeled((("Warning:", each) for each in change_warnings(old, spec)), width=WIDTH)
     if missing := {label: it for label, it in named.problems.items() if it.reason == "VolumeNotFound"}:
         for label, problem in missing.items():
@@ -278,7 +280,7 @@ def _in_a_line(value: object) -> str:
     return "unset" if value is None else json.dumps(value, ensure_ascii=False)
 
 
-def _changes(before: Raw, after: Raw) -> Iterator[tuple[str, str]]:
+def spec_changes(before: Raw, after: Raw) -> Iterator[tuple[str, str]]:
     changed = [field for field in before | after if before.get(field) != after.get(field)]
     for field in changed:
         yield "Changes:", f"{field} from {_in_a_line(before.get(field))} to {_in_a_line(after.get(field))}"

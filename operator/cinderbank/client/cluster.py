@@ -19,7 +19,14 @@ from cinderbank.api.volume_backup import VOLUME_NAME_ANNOTATION, VolumeBackupSpe
 from cinderbank.errors import Forbidden, InvalidSpec, SourceGone, Unavailable
 from cinderbank.jobs.job import JobCloud
 from cinderbank.kube.client import KubeApi
-from cinderbank.kube.objects import BACKUP_BANK, VOLUME_BACKUP, VOLUME_BACKUP_POLICY, VOLUME_RESTORE, Raw
+from cinderbank.kube.objects import (
+    BACKUP_BANK,
+    VOLUME_BACKUP,
+    VOLUME_BACKUP_POLICY,
+    VOLUME_RESTORE,
+    VOLUME_STANDBY,
+    Raw,
+)
 from cinderbank.kube.paths import GROUP_VERSION_PATH, collection_path, object_path, secret_path
 from cinderbank.model import API_VERSION, GROUP
 
@@ -65,6 +72,11 @@ def kind_and_name(given: str) -> tuple[str | None, str]:
     """Splits KIND/NAME. Anything else is a name, as that of a volume may contain a slash."""
     word, _, name = given.partition("/")
     return (KINDS[word.lower()], name) if name and word.lower() in KINDS else (None, given)
+
+
+def unserved(kind: str) -> tuple[type[Exception], ...]:
+    """The errors which only mean that the CRDs or the user's Role are older than this kind."""
+    return (Forbidden, SourceGone) if kind == VOLUME_STANDBY else ()
 
 
 def title(raw: Raw) -> str:
@@ -117,6 +129,11 @@ class Cluster:
             self.require_installed()
             raise
 
+    def all_if_served(self, kind: str, selector: str = "", *, everywhere: bool = False) -> Iterator[Raw]:
+        """As `all`, for a command that lists every kind."""
+        with suppress(*unserved(kind)):
+            yield from self.all(kind, selector, everywhere=everywhere)
+
     def require_installed(self) -> None:
         if self.api.get(GROUP_VERSION_PATH) is None:
             raise InvalidSpec(NOT_INSTALLED)
@@ -135,7 +152,10 @@ class Cluster:
     def find(self, given: str) -> Raw:
         """Returns the object KIND/NAME, or the only object with this NAME. Raises SourceGone, InvalidSpec."""
         kind, name = kind_and_name(given)
-        found = [raw for each in ([kind] if kind else WORDS) if (raw := self.get(each, name))]
+        found: list[Raw] = []
+        for each in [kind] if kind else WORDS:
+            with suppress(*(() if kind else unserved(each))):
+                found += filter(None, [self.get(each, name)])
         if len(found) > 1:
             raise InvalidSpec(f"several objects have the name {name!r}; write {' or '.join(map(title, found))}")
         if not found:

@@ -17,6 +17,7 @@ from cinderbank.api.view import (
     VolumeBackup,
     VolumeBackupPolicy,
     VolumeRestore,
+    VolumeStandby,
     or_empty,
     typed,
 )
@@ -29,6 +30,7 @@ from cinderbank.errors import Conflict, Forbidden, InvalidSpec, SourceGone, Unav
 from cinderbank.kube.client import spec_patch
 from cinderbank.kube.objects import BACKUP_BANK, RECOVERY_POINT, VOLUME_BACKUP, Raw
 from cinderbank.lineage import NOT_OWNER, OBJECT_TAG
+from cinderbank.restore.standby_state import StandbyMode
 from cinderbank.restore.steps import OnDelete
 
 CONFLICTS = 5
@@ -58,6 +60,10 @@ def deletion_of(cluster: Cluster, raw: Raw, *, keeps_data: bool = False) -> Dele
             return _of_restore(restore, keeps_data=keeps_data)
         case VolumeBackupPolicy():
             return Deletion(raw, "Its scheduled backups and retention stop. Its backups stay.")
+        case VolumeStandby() as standby if standby.spec.deletion_policy == "Delete" and not keeps_data:
+            return Deletion(raw, "Its standby volumes are deleted, as spec.deletionPolicy specifies.", erases=True)
+        case VolumeStandby():
+            return Deletion(raw, "Its updates stop. Its standby volumes stay.")
         case BackupBank():
             return Deletion(raw, "Backups and restores with this bank stop. The bucket and the Secrets stay.")
     return Deletion(raw, "The check stops, and its result is deleted. Damage that it found stays recorded in the bank.")
@@ -166,6 +172,8 @@ def _of_restore(restore: VolumeRestore, *, keeps_data: bool) -> Deletion:
         )
     if has_failed(raw) or restore.spec.drill or restore.spec.dry_run:
         return Deletion(raw, "No volume changes.")
+    if restore.spec.standby is StandbyMode.UPDATE:
+        return Deletion(raw, "Its standby repeats the update. Until then the volume cannot be taken without the bank.")
     if restore.spec.on_delete is OnDelete.DELETE and not keeps_data and not restore.spec.source.undo_ref:
         return Deletion(raw, f"Volume {status.created_volume_id} is deleted, as spec.onDelete specifies.", erases=True)
     undo = " `rollback --undo` will no longer be possible." * swap.is_swap
@@ -184,6 +192,8 @@ def begin(cluster: Cluster, deletion: Deletion) -> Raw:
                 raw = _awaited(cluster, raw, lambda it: not it.status.ignores_delete)
             raw = _changed(cluster, raw, deletionPolicy="Delete")
         case VolumeBackup() if not has_failed(raw):
+            raw = _changed(cluster, raw, deletionPolicy="Retain")
+        case VolumeStandby() if not deletion.erases:
             raw = _changed(cluster, raw, deletionPolicy="Retain")
         case VolumeRestore() if not deletion.erases:
             raw = _changed(cluster, raw, onDelete=OnDelete.DETACH.value)

@@ -25,7 +25,7 @@ ORDINARY = frozenset({
     "Attaching", "BackingOff", "BindingClaim", "Freezing", "JobSuspended", "Settling", "Starting", "Thawing", "WaitingForSet",
     "StoppingPods", "WaitingForClaim",
     "InUse", "NotCommitted", "NotCompared", "NotObserved",
-    "Checking", "Copying",
+    "Checking", "Copying", "Filling", "HandingOver", "Updating", "WaitingForStandby",
     "DeletesLimited", "DryRun", "NewestFailed", "NoBackupYet", "NoCheckYet",
     "AdoptedKept", "EarlierBackups", "NoDrillYet", "SearchingBank", "Suspended", "VolumesNotSelected",
 })  # fmt: skip

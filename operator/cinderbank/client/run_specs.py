@@ -50,6 +50,11 @@ class RestoreRequest(RunRequest):
     map_class: Sequence[tuple[str, str]] = ()
     map_type: Sequence[tuple[str, str]] = ()
     map_zone: Sequence[tuple[str, str]] = ()
+    standby: str | None = None
+    """A key of STANDBY_MODES."""
+
+
+STANDBY_MODES = {"auto": "Auto", "never": "Never", "as-is": "AsIs"}
 
 
 def backup_specs(arguments: BackupRequest, bank: str, credentials: Raw) -> dict[str, Raw]:
@@ -114,6 +119,11 @@ def old_namespace(arguments: RestoreRequest, namespace: str) -> str:
     return found[0] if found else namespace
 
 
+def mappings_of(arguments: RestoreRequest) -> Raw:
+    fields = {"volumeType": "type", "availabilityZone": "zone", "storageClass": "class"}
+    return {field: found for field, what in fields.items() if (found := _mapped(arguments, what))}
+
+
 def _mapped(arguments: RestoreRequest, what: str) -> dict[str, str]:
     """The pairs of --map-WHAT. Callers from before these options have none."""
     return dict(getattr(arguments, f"map_{what}", ()))
@@ -138,9 +148,10 @@ def restore_spec(arguments: RestoreRequest, source: Raw, credentials: Raw) -> Ra
         "persistentVolumeClaim": arguments.to_claim and {"name": arguments.to_claim},
     }
     spec = merged({"cloudCredentialsRef": credentials}, {"source": source, "target": target})
-    fields = {"volumeType": "type", "availabilityZone": "zone", "storageClass": "class"}
-    if mappings := {field: found for field, what in fields.items() if (found := _mapped(arguments, what))}:
+    if mappings := mappings_of(arguments):
         spec["mappings"] = mappings
+    if mode := getattr(arguments, "standby", None):  # callers from before this option have none
+        spec["standby"] = STANDBY_MODES[mode]
     spec = with_fields(VOLUME_RESTORE, spec, arguments.set)
     if "dryRun" in spec:
         raise InvalidSpec("--set dryRun: use --dry-run instead")

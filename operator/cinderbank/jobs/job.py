@@ -35,15 +35,12 @@ from cinderbank.errors import InvalidSpec, Unavailable
 from cinderbank.facts import JobFailed, JobRunning, TransferProgress, TransferSucceeded
 from cinderbank.ports.ceph import RbdVolume
 from cinderbank.ports.jobs import (
-    BackupTransfer,
     CheckEnded,
     CheckProgress,
     CheckRequest,
     CollectionEnded,
     CollectionRequest,
-    CompareTransfer,
-    CopyTransfer,
-    RestoreTransfer,
+    Transfer,
     volume_in,
 )
 from cinderbank.stores.config import BankConfig
@@ -58,7 +55,7 @@ RETRY_SECONDS = 600.0
 CLAIM_SECONDS = 30.0
 """How long a free slot is reserved for the object that was notified of it."""
 
-Request = BackupTransfer | RestoreTransfer | CompareTransfer | CopyTransfer | CheckRequest | CollectionRequest
+Request = Transfer | CheckRequest | CollectionRequest
 
 
 @dataclass(frozen=True, slots=True)

@@ -24,6 +24,7 @@ from cinderbank.kube.objects import (
     VOLUME_BACKUP,
     VOLUME_BACKUP_POLICY,
     VOLUME_RESTORE,
+    VOLUME_STANDBY,
     Key,
     Name,
     key_of,
@@ -298,6 +299,17 @@ class Inventory:
             figures = {**known.figures, "policy_ready": known.ready and name not in failing}
             if exceeds_rpo(figures, now or datetime.now(UTC)):
                 figures["policy_rpo_met"] = False
+            for gauge, value in figures.items():
+                found.setdefault(gauge, {})[name] = value
+        return found
+
+    def standbys(self) -> Gauges:
+        """Returns the metrics of all VolumeStandbys. The lag grows with time even if no status is written."""
+        found: dict[str, dict[Name, float | None]] = {}
+        for name, known in self._of_kind(VOLUME_STANDBY):
+            figures = {**known.figures, "standby_ready": known.ready}
+            oldest = figures.pop("oldest")
+            figures["standby_lag_seconds"] = None if oldest is None else max(0.0, time.time() - oldest)
             for gauge, value in figures.items():
                 found.setdefault(gauge, {})[name] = value
         return found

@@ -9,6 +9,7 @@ from typing import Any
 VOLUME_BACKUP = "VolumeBackup"
 VOLUME_RESTORE = "VolumeRestore"
 VOLUME_BACKUP_POLICY = "VolumeBackupPolicy"
+VOLUME_STANDBY = "VolumeStandby"
 BACKUP_BANK = "BackupBank"
 BANK_CHECK = "BankCheck"
 RECOVERY_POINT = "RecoveryPoint"

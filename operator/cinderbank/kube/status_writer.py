@@ -24,6 +24,7 @@ from typing import Any
 from cinderbank.api.run_status import RunStatus
 from cinderbank.errors import CinderbankError, SourceGone, Unavailable
 from cinderbank.kube.client import KubeApi
+from cinderbank.kube.objects import VOLUME_STANDBY
 from cinderbank.kube.paths import events_path, object_path
 from cinderbank.kube.work_queue import may_take
 from cinderbank.model import API_VERSION, FINALIZER, GROUP
@@ -64,6 +65,13 @@ def _owned_fields(raw: Mapping[str, Any]) -> set[str]:
     """The fields of the status that any field manager owns."""
     owned = (each.get("fieldsV1", {}).get("f:status", {}) for each in raw["metadata"].get("managedFields", ()))
     return {name.removeprefix("f:") for names in owned for name in names} & set(raw.get("status", {}))
+
+
+def add_finalizer(api: KubeApi, target: Mapping[str, Any]) -> dict[str, Any]:
+    """Adds our finalizer, which `target` must lack. Raises Conflict if the object has changed since it was read."""
+    present = target["metadata"].get("finalizers")
+    where = "/metadata/finalizers/-" if present else "/metadata/finalizers"
+    return _patch(api, target, {"op": "add", "path": where, "value": FINALIZER if present else [FINALIZER]})
 
 
 def remove_finalizer(api: KubeApi, target: Mapping[str, Any]) -> dict[str, Any]:
@@ -171,7 +179,7 @@ class StatusWriter:
 
     def _write(self, target: Mapping[str, Any], status: dict[str, Any]) -> dict[str, Any]:
         size_bytes = len(json.dumps(status))
-        if size_bytes > STATUS_LIMIT_BYTES:
+        if size_bytes > STATUS_LIMIT_BYTES and target["kind"] != VOLUME_STANDBY:  # that has an entry for each volume
             name = target["metadata"]["name"]
             log.warning("status of %s %s is %d bytes", target["kind"], name, size_bytes)
         try:
@@ -225,12 +233,8 @@ class KubeRecords:
             self._target = answer
 
     def add_finalizer(self) -> None:
-        present = self._finalizers()
-        if FINALIZER in present:
-            return
-        where = "/metadata/finalizers/-" if present else "/metadata/finalizers"
-        value: object = FINALIZER if present else [FINALIZER]
-        self._target = _patch(self._api, self._target, {"op": "add", "path": where, "value": value})
+        if FINALIZER not in self._finalizers():
+            self._target = add_finalizer(self._api, self._target)
 
     def remove_finalizer(self) -> None:
         if FINALIZER in self._finalizers():

@@ -8,6 +8,7 @@ from __future__ import annotations
 import math
 import sys
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import datetime
 from functools import lru_cache
@@ -26,6 +27,7 @@ from cinderbank.api.view import (
     VolumeBackup,
     VolumeBackupPolicy,
     VolumeRestore,
+    VolumeStandby,
     stored,
     typed,
     view,
@@ -77,7 +79,7 @@ class Summary:
     made: Child | None = None
     """The object as that policy sees it: one of its backups or drills."""
     figures: Mapping[str, float | None] = field(default_factory=dict)
-    """Only for a VolumeBackupPolicy: the values of its metrics."""
+    """Only for a VolumeBackupPolicy or a VolumeStandby: the values of its metrics."""
     uncopied_since: float | None = None
     """Only for a BackupBank with spec.copyTo: Unix time of the oldest backup without a copy; infinite if every backup
     has one."""
@@ -104,7 +106,7 @@ def known_of(raw: Mapping[str, Any]) -> Summary:
         references=tuple(dict.fromkeys((kind, sys.intern(name)) for kind, name in _references(found) if name)),
         policy="" if made is None else sys.intern(found.metadata.labels[POLICY_LABEL]),
         made=made,
-        figures=_figures(found) if isinstance(found, VolumeBackupPolicy) else {},
+        figures=_figures(found) if isinstance(found, VolumeBackupPolicy) else _standby_figures(found),
         version=_bank_version(found) if isinstance(found, BackupBank) else "",
         is_read_only=isinstance(found, BackupBank) and is_read_only(found.spec),
         sync_request=sync_request_of(raw) if isinstance(found, BackupBank) else "",
@@ -355,3 +357,13 @@ def _figures(policy: VolumeBackupPolicy) -> dict[str, float | None]:
         "policy_missed_runs": max(0, status.missed),
         "policy_last_success_timestamp_seconds": None if success is None else success.timestamp(),
     }
+
+
+def _standby_figures(found: Ours) -> dict[str, float | None]:
+    if not isinstance(found, VolumeStandby):
+        return {}
+    oldest = found.status.oldest_snapshot_at
+    figures: dict[str, float | None] = {"oldest": oldest.timestamp() if oldest else None}
+    with suppress(InvalidSpec):
+        figures["standby_max_lag_seconds"] = parse_duration(found.spec.max_lag or "26h", "").total_seconds()
+    return figures

@@ -277,6 +277,18 @@ class OpenStackCinder:
         call, volume = Call("update", f"volume {volume_id}"), {"name": name, "metadata": dict(metadata)}
         write(self._cinder, "PUT", f"/volumes/{uuid(volume_id, 'volume')}", call, {"volume": volume})
 
+    def set_description(self, volume_id: VolumeId, description: str) -> None:
+        call, volume = Call("update", f"volume {volume_id}"), {"description": description}
+        write(self._cinder, "PUT", f"/volumes/{uuid(volume_id, 'volume')}", call, {"volume": volume})
+
+    def add_metadata(self, volume_id: VolumeId, metadata: Mapping[str, str]) -> None:
+        call, path = Call("set metadata of", f"volume {volume_id}"), f"/volumes/{uuid(volume_id, 'volume')}/metadata"
+        write(self._cinder, "POST", path, call, {"metadata": dict(metadata)})
+
+    def extend_volume(self, volume_id: VolumeId, size_gib: int) -> None:
+        call = Call("extend", f"volume {volume_id}", bad_request=Conflict)
+        self._act(volume_id, "os-extend", {"new_size": size_gib}, call)
+
     def set_bootable(self, volume_id: VolumeId, bootable: bool) -> None:
         call = Call("set bootable of", f"volume {volume_id}")
         self._act(volume_id, "os-set_bootable", {"bootable": bootable}, call)
@@ -408,6 +420,8 @@ def read_volume(content: object, call: Call) -> VolumeFacts:
         image_metadata=body.texts("volume_image_metadata"),
         # An attachment to a host has no server.
         server_ids=tuple(sorted(filter(is_uuid, {each.text("server_id") for each in body.objects("attachments")}))),
+        attachment_ids=tuple(sorted(each.text("attachment_id") for each in body.objects("attachments"))),
+        updated_at=body.text("updated_at"),
     )
 
 

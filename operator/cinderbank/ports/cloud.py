@@ -95,6 +95,15 @@ class Cinder(Protocol):
     def update_volume(self, volume_id: VolumeId, *, name: str, metadata: Mapping[str, str]) -> None:
         """Replace the name and all metadata. Idempotent. Also raises SourceGone, and InvalidSpec for an entry."""
 
+    def set_description(self, volume_id: VolumeId, description: str) -> None:
+        """Idempotent. Also raises SourceGone."""
+
+    def add_metadata(self, volume_id: VolumeId, metadata: Mapping[str, str]) -> None:
+        """Set these entries and keep the others. `updated_at` does not change. Idempotent. Also raises SourceGone."""
+
+    def extend_volume(self, volume_id: VolumeId, size_gib: int) -> None:
+        """Begin to extend an `available` volume. Also raises OverQuota, Conflict, SourceGone."""
+
     def offer_volume(self, volume_id: VolumeId) -> VolumeOffer:
         """Offer an `available` volume to another project. It becomes `awaiting-transfer`. Also raises Conflict."""
 

@@ -61,6 +61,31 @@ class RestoreTransfer:
 
 
 @dataclass(frozen=True, slots=True)
+class UpdateTransfer:
+    """Make a standby volume equal to a backup, whatever it contains."""
+
+    site: str
+    backup_id: BackupId
+    target: Device | RbdVolume
+    sequence: int
+    """Grows with each job for this volume. In Ceph it keeps a delayed job from writing after a later one."""
+    base_id: BackupId | None = None
+    """The backup that was last written to the volume."""
+    base_hash: str = ""
+    stamp: str = ""
+    """`Updated.stamp` of that write."""
+    is_untouched: bool = False
+    """True if Cinder's record shows no attachment since that write. A stamp takes precedence."""
+    sample: int | None = None
+    """Selects the unchanged chunks that are compared. None for none."""
+    kind: Literal["update"] = "update"
+
+    @property
+    def size_bytes(self) -> int:
+        return self.target.size_bytes
+
+
+@dataclass(frozen=True, slots=True)
 class CompareTransfer:
     """Compare a drill's scratch volume, as a device or an `active` image, with the backup. It changes nothing."""
 
@@ -90,7 +115,7 @@ class CopyTransfer:
     kind: Literal["copy"] = "copy"
 
 
-Transfer = BackupTransfer | RestoreTransfer | CompareTransfer | CopyTransfer
+Transfer = BackupTransfer | RestoreTransfer | UpdateTransfer | CompareTransfer | CopyTransfer
 
 
 def volume_in(request: object) -> Device | RbdVolume | None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from cinderbank.restore.standby_state import StandbyMode
 from cinderbank.restore.steps import RestoreMemory, RestoreObserved, UnpinReader
 from cinderbank.restore.unfinished import unfinished
 from cinderbank.runs import intents
@@ -15,9 +16,16 @@ from cinderbank.runs.wait_limits import PATIENCE_SECONDS
 
 def has_left_bank(memory: RestoreMemory) -> bool:
     """True once the new volume has its data, or gets it from a verified image. Never for a drill."""
+    if memory.standby is not None and memory.standby.is_active:
+        return intents.find(memory, intents.WRITTEN) is not None
     if memory.image_proven is not None:
         return intents.made_something(memory, intents.VOLUME) and memory.created_volume_id is not None
     return intents.is_for(memory, intents.WRITTEN, memory.created_volume_id)
+
+
+def keeps_volume(o: RestoreObserved) -> bool:
+    """True if the restore has taken a standby volume without the bank. It may be the only copy, so it outlives a failure."""
+    return o.request.standby is StandbyMode.AS_IS and o.memory.created_volume_id is not None
 
 
 def may_be_in_use(o: RestoreObserved) -> bool:

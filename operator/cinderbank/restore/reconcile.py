@@ -7,11 +7,11 @@ from contextlib import contextmanager
 from dataclasses import replace
 
 from cinderbank.errors import CinderbankError, Unavailable
-from cinderbank.facts import Condition, JobRunning, TransferProgress, TransferSucceeded, size_gib
+from cinderbank.facts import ChunksFound, Condition, JobRunning, TransferProgress, TransferSucceeded, size_gib
 from cinderbank.restore.compat.flattening import with_snapshots
 from cinderbank.restore.drill import with_drill_images
 from cinderbank.restore.encryption import mark_of, with_secrets
-from cinderbank.restore.handover import has_left_bank, may_be_in_use
+from cinderbank.restore.handover import has_left_bank, keeps_volume, may_be_in_use
 from cinderbank.restore.placement import Offered, Survey
 from cinderbank.restore.pvc.binding import (
     claim_temporaries,
@@ -31,6 +31,9 @@ from cinderbank.restore.pvc.without_backup import observe_empty, observe_undo, w
 from cinderbank.restore.pvc_state import ClaimMode, SwapStage
 from cinderbank.restore.quota import with_quota_for, with_quota_to_begin
 from cinderbank.restore.rules import next_step, with_updated_memory
+from cinderbank.restore.standby.observe import with_leased_volume, with_offer, with_offers
+from cinderbank.restore.standby.plan import has_backup
+from cinderbank.restore.standby.rules import is_waiting, may_need_no_job
 from cinderbank.restore.steps import OnDelete, RestoreMemory, RestoreObserved, RestoreRequest
 from cinderbank.restore.transport import ceph
 from cinderbank.restore.transport.registry import TRANSPORTS
@@ -55,15 +58,8 @@ def observe(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
     identity, request, memory = seen.identity, seen.request, seen.memory
     if identity.deleting and not identity.has_finalizer:
         return seen
-    uid = identity.uid
     if memory.is_final:
-        deletes = identity.deleting and request.on_delete is OnDelete.DELETE
-        if deletes or intents.has_lost(memory):
-            seen = replace(seen, volumes=context.cinder.volumes_tagged(*seen.tag))
-        if intents.has_lost(memory):
-            seen = replace(seen, images=context.glance.images_named(intents.restore_image_name(uid)))
-            seen = with_drill_images(seen, context) if request.drill else seen
-        return with_claim(seen, context) if deletes else seen
+        return _observe_ended(seen, context)
     cleaning = seen.is_ending
     seen = with_peers(seen, context)
     if memory.swap is not None and memory.outcome is None:
@@ -77,10 +73,34 @@ def observe(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
         return observe_empty(seen, context)
     if memory.source is None:
         return _observe_plan(seen, context)
+    if seen.uses_standby:
+        return _observe_standby(seen, context, cleaning=cleaning)
     if not cleaning and intents.is_done(memory, intents.PIN) and not intents.has_created(memory):
         seen = with_turn(seen, context, with_quota_to_begin)
         if seen.no_room or seen.shortage:
-            context.bank.heartbeat(uid)
+            context.bank.heartbeat(identity.uid)
+            return seen
+    return _observe_work(seen, context, cleaning=cleaning)
+
+
+def _observe_ended(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
+    identity, request, memory, uid = seen.identity, seen.request, seen.memory, seen.identity.uid
+    deletes = identity.deleting and request.on_delete is OnDelete.DELETE
+    if deletes or intents.has_lost(memory):
+        seen = replace(seen, volumes=context.cinder.volumes_tagged(*seen.tag))
+    if intents.has_lost(memory):
+        seen = replace(seen, images=context.glance.images_named(intents.restore_image_name(uid)))
+        seen = with_drill_images(seen, context) if request.drill else seen
+    return with_claim(seen, context) if deletes else seen
+
+
+def _observe_standby(seen: RestoreObserved, context: TickContext, *, cleaning: bool) -> RestoreObserved:
+    if not cleaning:
+        seen = with_offer(seen, context)
+        needs_job = any(each.lease and not may_need_no_job(seen, each) for each in seen.offers)
+        if needs_job and not intents.has_created(seen.memory):
+            seen = replace(seen, no_room=context.take_turn())
+        if seen.no_room or (is_waiting(seen) and seen.memory.transport):
             return seen
     return _observe_work(seen, context, cleaning=cleaning)
 
@@ -167,6 +187,8 @@ def _observe_work(seen: RestoreObserved, context: TickContext, *, cleaning: bool
         seen = with_drill_images(seen, context)
     seen = if_readable(seen, lambda o: with_snapshots(o, context))
     seen = with_secrets(seen, context, cleaning=cleaning)
+    if seen.uses_standby:
+        seen = if_readable(seen, lambda o: with_leased_volume(o, context))
     if cleaning:
         has_begun = intents.find(memory, intents.PERSISTENT_VOLUME) or request.mode is ClaimMode.REPLACE
         return with_claim(seen, context) if has_begun else seen
@@ -211,9 +233,15 @@ def _observe_backup(seen: RestoreObserved, context: TickContext) -> RestoreObser
         # Check that there is a usable key manager before anything is created.
         context.key_manager.marked_secrets(mark_of(seen.identity.uid))
     seen = replace(seen, offered=Offered(cinder.volume_types(), cinder.availability_zones()))
+    seen = with_offers(seen, context)
+    if request.needs_standby:
+        return replace(seen, survey=Survey(None, ChunksFound(0, 0, 0)))
     if (request.salvage or request.drill) and not request.dry_run:
         return seen  # they read the backup even if it is known to be damaged
-    chunks = context.bank.find_chunks(description.site, description.backup_id)
+    if any(has_backup(seen, each) and not each.refusal for each in seen.offers):
+        chunks = ChunksFound(0, 0, 0)  # the time to list them grows with the volume
+    else:
+        chunks = context.bank.find_chunks(description.site, description.backup_id)
     if not chunks.is_whole and context.bank.find(seen.backup_id, site, request.volume_id) is None:
         return replace(seen, found=None)  # it is not damaged: it was deleted in the meantime
     if not request.dry_run:
@@ -225,7 +253,7 @@ def _observe_backup(seen: RestoreObserved, context: TickContext) -> RestoreObser
 def temporaries(o: RestoreObserved) -> tuple[Temporary, ...]:
     outcome = o.memory.outcome
     handed_over = outcome is not None and outcome.phase is Phase.COMPLETED and not o.request.drill
-    handed_over = handed_over or (outcome is not None and leaves_volume(o))
+    handed_over = handed_over or (outcome is not None and (leaves_volume(o) or keeps_volume(o)))
     volumes = () if handed_over else o.volumes
     return (
         *(Temporary("volume", each.id, each.name) for each in volumes),

@@ -12,6 +12,7 @@ The rules are evaluated from top to bottom. The first one that returns a step wi
 | untouched | the object was deleted before it got our finalizer | Idle |
 | unseen_undo | an undo has begun, and its cloud cannot be opened | BackOff |
 | flattening | version 0.1.0 has begun to flatten the volume | see restore.compat.flattening |
+| returning | a restore that has failed or was canceled uses a standby volume | see restore.standby.rules |
 | restored | the volume is ready and its claim bound | DeleteImage until it is gone, DeleteSecret, UnpinReader, Finish |
 | ending | the restore has failed or was canceled | clean-up: transfer, device, claim, volume, image, secret; UnpinReader, Finish |
 | swapping | the volume is reserved for a claim, and may not be canceled now | see restore.pvc.swap |
@@ -28,6 +29,7 @@ The rules are evaluated from top to bottom. The first one that returns a step wi
 | leaving_glance | version 0.3.0 chose Glance although a device was possible | see restore.compat.glance_shortcut |
 | without_quota | the quota has no room for the new volume | Wait, BackOff; see runs.quota_steps |
 | transport | a transport was given up | DeleteVolume (after a Ceph job), ChooseTransport, Conclude(Failed) |
+| standby_stage | a standby volume is used, and not taken yet | see restore.standby.rules |
 | given_up | something of that transport is left | its clean-up, DeleteVolume |
 | drill_stage | a drill has an image of its scratch volume | see restore.transport.glance |
 | volume_stage | otherwise | the steps of the chosen transport; then see restore.image_properties, restore.pvc.binding |
@@ -51,7 +53,7 @@ from cinderbank.restore.compat.flattening import flattening
 from cinderbank.restore.compat.glance_shortcut import leaving_glance
 from cinderbank.restore.drill import report
 from cinderbank.restore.encryption import encryption_lost, is_encrypted, placed, refuse_volume, secret_cleanup
-from cinderbank.restore.handover import give_image_back, restored_outcome
+from cinderbank.restore.handover import give_image_back, keeps_volume, restored_outcome
 from cinderbank.restore.image_properties import put_back
 from cinderbank.restore.new_volume import wanted_volume
 from cinderbank.restore.placement import Offered, damage_of, make_plan, place, size_warnings, summary
@@ -70,6 +72,8 @@ from cinderbank.restore.pvc.swap_checks import refuse_blocked
 from cinderbank.restore.pvc.swap_set import set_failed
 from cinderbank.restore.pvc.without_backup import empty, if_none, undo, unseen_undo
 from cinderbank.restore.pvc_state import ClaimMode
+from cinderbank.restore.standby.plan import bytes_to_move, choose_offer, transport_for, use_of
+from cinderbank.restore.standby.rules import returning, standby_stage
 from cinderbank.restore.steps import (
     BEING_MADE,
     OnDelete,
@@ -251,7 +255,11 @@ def ending(o: RestoreObserved) -> Step | None:
     if o.memory.outcome is None:
         return None
     claim = swap_cleanup(o) or (None if leaves_volume(o) else claim_cleanup(o))
-    volumes = () if claim or leaves_volume(o) else o.volumes
+    volumes = () if claim or leaves_volume(o) or keeps_volume(o) else o.volumes
+    outcome = o.memory.outcome
+    if keeps_volume(o):
+        kept = f". Volume {o.memory.created_volume_id} is kept, because it may be the only copy of the data"
+        outcome = replace(outcome, message=outcome.message.removesuffix("; nothing is kept") + kept)
     in_cloud = (
         end_transfer(o),
         *(each.clean_up(o) for each in TRANSPORTS),
@@ -267,7 +275,7 @@ def ending(o: RestoreObserved) -> Step | None:
         or report(o)
         or _unpin(o)
         or device_kept(o)
-        or Finish(replace(o.memory.outcome, final=True))
+        or Finish(replace(outcome, final=True))
     )
 
 
@@ -338,21 +346,32 @@ def backup(o: RestoreObserved) -> Step | None:
         refuse_blocked(o, claim, asked)
         placement = for_claim(o, placement, claim)
         placement = replace(placement, warnings=(*placement.warnings, *claim_warnings(o, claim), *swap_warnings(o)))
-    if o.survey is None or not request.dry_run:
-        if o.survey is not None and (damage := damage_of(o.survey.chunks, salvage=False)):
+    return _planned(o, PinBackup(found, choice, placement, claim, target_gib=larger), asked)
+
+
+def _planned(o: RestoreObserved, step: PinBackup, gib: int) -> PinBackup:
+    """The step with the standby volume, if one is used, and with the plan of a dry run."""
+    found, survey = step.found, o.survey
+    offer, placement = choose_offer(o, step.choice, step.placement)
+    step = replace(step, placement=placement)
+    if offer is not None:
+        step = replace(step, choice=transport_for(o, offer, step.choice), standby=use_of(o, offer))
+    if survey is None or not o.request.dry_run:
+        if survey is not None and (damage := damage_of(survey.chunks, salvage=False)):
             raise DataCorrupt(damage[0].message, reason=damage[0].reason)
-        return PinBackup(found, choice, placement, claim, target_gib=larger)
-    only_data = choice.transport is not Transport.RAW and found.data_bytes is not None
+        return step
+    only_data = step.choice.transport is not Transport.RAW and found.data_bytes is not None
+    all_bytes = (found.data_bytes or 0) if only_data else found.size_bytes
     plan = make_plan(
-        size_gib=asked,
-        bytes_to_move=(found.data_bytes or 0) if only_data else found.size_bytes,
+        size_gib=max(gib, offer.size_gib) if offer else gib,
+        bytes_to_move=bytes_to_move(o, offer, all_bytes) if offer else all_bytes,
         placement=placement,
-        survey=o.survey,
+        survey=replace(survey, quota_left=None) if offer else survey,
         of_choice=o.warnings,
         run=run_of(found.tags, found.backup_name),
-        salvage=request.salvage,
+        salvage=o.request.salvage,
     )
-    return PinBackup(found, choice, placement, claim, plan, larger)
+    return replace(step, plan=plan)
 
 
 def _warnings_of(found: BackupDescription, gib: int) -> Iterator[Warned]:
@@ -394,11 +413,14 @@ def dry(o: RestoreObserved) -> Step | None:
     """A dry run never reaches the rules below, whatever its memory contains."""
     if not o.request.dry_run:
         return None
-    return Conclude(Outcome(Phase.COMPLETED, "DryRun", summary(known(o.memory.plan)), o.now))
+    use = o.memory.standby
+    message = summary(known(o.memory.plan)) + (f"; it would take the volume of VolumeStandby {use.name}" if use else "")
+    return Conclude(Outcome(Phase.COMPLETED, "DryRun", message, o.now))
 
 
 def pinned(o: RestoreObserved) -> Step | None:
-    return None if intents.is_done(o.memory, intents.PIN) else PinReader()
+    """An update has no pin, so that it can end while the bank is lost."""
+    return None if o.request.needs_standby or intents.is_done(o.memory, intents.PIN) else PinReader()
 
 
 def given_up(o: RestoreObserved) -> Step | None:
@@ -408,6 +430,8 @@ def given_up(o: RestoreObserved) -> Step | None:
 
 def volume_stage(o: RestoreObserved) -> Step:
     volume = first_usable(o.volumes, USELESS_VOLUME)
+    if volume is None and o.request.needs_standby:
+        raise ResourceFailed("the volume that was taken from the standby has disappeared", reason="VolumeFailed")
     if volume is None:
         return chosen(TRANSPORTS, o.memory).prepare(o)
     if volume.status == "deleting":
@@ -458,6 +482,7 @@ RULES = (
     untouched,
     unseen_undo,
     flattening,
+    returning,
     restored,
     ending,
     swapping,
@@ -475,6 +500,7 @@ RULES = (
     leaving_glance,
     without_quota,
     transport,
+    standby_stage,
     given_up,
     drill_stage,
     volume_stage,

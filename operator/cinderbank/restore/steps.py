@@ -33,6 +33,7 @@ from cinderbank.ports.ceph import RbdVolume
 from cinderbank.ports.jobs import RestoreTransfer
 from cinderbank.restore.placement import Offered, Placement, Plan, Survey, Wanted
 from cinderbank.restore.pvc_state import ClaimMode, Peer, Swap, SwapSet, Undone
+from cinderbank.restore.standby_state import Offer, StandbyMode, Standbys, StandbyUse
 from cinderbank.runs import intents
 from cinderbank.runs.cleanup import is_hopeless
 from cinderbank.runs.image_format import with_choice
@@ -105,6 +106,12 @@ class RestoreRequest(Request):
     undoes: Undone | None = None
     empty_in_bank: str | None = None
     """The id of the bank that may prove that the claim has no backup. It then gets an empty volume."""
+    standby: StandbyMode = field(default=StandbyMode.AUTO, kw_only=True)
+
+    @property
+    def needs_standby(self) -> bool:
+        """True if the restore never creates a volume."""
+        return self.standby in (StandbyMode.AS_IS, StandbyMode.UPDATE)
 
     @property
     def mode(self) -> ClaimMode:
@@ -132,6 +139,7 @@ class RestoreMemory(Memory):
     """Size of the new volume, if its claim needs more than was requested."""
     is_empty: bool | None = None
     """True if the claim gets an empty volume."""
+    standby: StandbyUse | None = field(default=None, kw_only=True)
 
 
 def target_gib(request: RestoreRequest, memory: RestoreMemory) -> int:
@@ -140,7 +148,14 @@ def target_gib(request: RestoreRequest, memory: RestoreMemory) -> int:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class SwapContext(TickContext):
+class RestoreContext(TickContext):
+    """What the tick of a restore in a cluster works with."""
+
+    standbys: Standbys | None = None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SwapContext(RestoreContext):
     """What the tick of a restore into a claim works with."""
 
     peers: Callable[[], Sequence[Peer]]
@@ -206,6 +221,14 @@ class RestoreObserved(Observed):
     """With the mode Replace. Observed for the plan, and before the claim is deleted."""
     cloud_failure: str = ""
     """Why a committed swap has not been able to read its new volume for minutes."""
+    offers: Sequence[Offer] = field(default=(), kw_only=True)
+    """For the plan: the standby volumes of the source. Later only the chosen one."""
+    leased: VolumeFacts | None = field(default=None, kw_only=True)
+    """The standby volume that this restore may write. It is not among `volumes`."""
+
+    @property
+    def uses_standby(self) -> bool:
+        return self.memory.standby is not None and self.memory.standby.is_active and not self.request.dry_run
 
     @property
     def new_volume_name(self) -> str:
@@ -290,6 +313,7 @@ class PinBackup(Step):
     claim: ClaimedVolume | None = None
     plan: Plan | None = None
     target_gib: int | None = None
+    standby: StandbyUse | None = field(default=None, kw_only=True)
 
     def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
         found, bank_name = self.found, o.request.bank_name
@@ -315,6 +339,7 @@ class PinBackup(Step):
             claim=self.claim,
             plan=self.plan,
             target_gib=self.target_gib,
+            standby=self.standby,
             required_encryption=found.tags.get(ENCRYPTION_TAG),
         )
 

@@ -260,13 +260,16 @@ DRILL_TAG = "cinderbank.io/drill"
 UNFINISHED = "cinderbank.io/unfinished"
 """On the volume of a restore that is written as a device, until it is complete."""
 
+STANDBY_TAG = "cinderbank.io/standby"
+"""On the volumes and snapshots of a VolumeStandby: its NAMESPACE/NAME. Its other tags begin with this one."""
+
 TAG_PREFIX = "cinderbank.io/"
 
 
 def is_temporary(volume: VolumeFacts) -> bool:
-    """True for the temporary volume of a backup, the scratch volume of a drill, and an unfinished restore."""
+    """True for the temporary volume of a backup, the scratch volume of a drill, an unfinished restore and a standby."""
     has = volume.metadata
-    return BACKUP_TAG in has or UNFINISHED in has or (DRILL_TAG in has and RESTORE_TAG in has)
+    return BACKUP_TAG in has or UNFINISHED in has or STANDBY_TAG in has or (DRILL_TAG in has and RESTORE_TAG in has)
 
 
 def snapshot_name(backup_id: BackupId) -> str:

@@ -45,7 +45,7 @@ WORK = frozenset(
     | {"WaitingForSet", "WaitingForHookPods", "Freezing", "Thawing", "WaitingForClaim"}
 )
 """Reasons of waits that spec.timeouts or the deadline of a set limits, or that the user has asked for."""
-QUEUES = frozenset({NO_TRANSFER_SLOT, "WaitingForQuota", "JobSuspended", "BackupNotCompleted"})
+QUEUES = frozenset({NO_TRANSFER_SLOT, "WaitingForQuota", "JobSuspended", "BackupNotCompleted", "WaitingForStandby"})
 """Reasons which say that other work comes first."""
 ENDED_BY_A_START = frozenset({"AttachFailed", "JobRefused", "PodEnding", "PodLost", "PodNotStarted"})
 REPEATED = (intents.TRANSFER, intents.COMPARE, intents.DEVICE, "delete-")

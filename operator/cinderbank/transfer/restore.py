@@ -45,7 +45,7 @@ def run_restore(
     what bank and Glance raise.
     """
     site, backup_id = transfer.site, transfer.backup_id
-    with _opened(bank, site, backup_id) as reader:
+    with opened_backup(bank, site, backup_id) as reader:
         size = reader.geometry.size_bytes
         if size != transfer.size_bytes:
             raise DataCorrupt(f"backup {backup_id} has {size} bytes, {transfer.size_bytes} were requested")
@@ -56,7 +56,7 @@ def run_restore(
 
 
 @contextmanager
-def _opened(bank: StoredBank, site: str, backup_id: BackupId) -> Iterator[BackupReader]:
+def opened_backup(bank: StoredBank, site: str, backup_id: BackupId) -> Iterator[BackupReader]:
     """Open the bank and one of its backups, as `BackupReader.open` within `deleted_meanwhile`."""
     with meanwhile(partial(state.committed, bank.store, site, backup_id)) as sealed:
         bank.open()
@@ -101,7 +101,7 @@ def run_compare(
     belongs to another volume (ImageSizeMismatch) or was damaged in transfer; SourceGone when image or backup do not
     exist; Unsupported (an unsupported kind of image, or that of an encrypted volume); and what bank and Glance raise.
     """
-    with _opened(bank, transfer.site, transfer.backup_id) as reader:
+    with opened_backup(bank, transfer.site, transfer.backup_id) as reader:
         size = reader.geometry.size_bytes
         if size != transfer.size_bytes or transfer.volume_bytes < size:
             raise DataCorrupt(

@@ -35,7 +35,7 @@ MOST_SYNCS = 20
 
 
 class View(ApiModel):
-    lists: tuple[Literal["volumes", "backups", "activity", "running", "problems", "banks", "policies"], ...]
+    lists: tuple[Literal["volumes", "backups", "activity", "running", "problems", "banks", "policies", "standbys"], ...]
     search: str = ""
     start: int = 0
     size: Annotated[int, Field(ge=1, le=500)] = 50
@@ -61,6 +61,7 @@ class Form(ApiModel):
     volume_type: str = ""
     zone: str = ""
     salvage: bool = False
+    keep_standby: bool = False
     newest_of: str = ""
     """The id of a volume. The operator then takes its newest backup in the bank, instead of the one that was listed."""
 
@@ -73,6 +74,7 @@ class Form(ApiModel):
         if self.newest_of:
             which = {"selector": {"volumeID": self.newest_of, "site": backup.site}}
         source = {"bank": {"bankRef": {"name": backup.bank}, **which}}
+        request.standby = "never" if self.keep_standby else None
         return restore_spec(request, source, credentials_named(self.credentials)) | {"salvage": self.salvage}
 
 

@@ -18,6 +18,7 @@ from cinderbank.api.view import (
     VolumeBackup,
     VolumeBackupPolicy,
     VolumeRestore,
+    VolumeStandby,
     or_empty,
     stored,
     typed,
@@ -39,6 +40,7 @@ from cinderbank.kube.objects import (
     VOLUME_BACKUP,
     VOLUME_BACKUP_POLICY,
     VOLUME_RESTORE,
+    VOLUME_STANDBY,
     Name,
 )
 from cinderbank.kube.summaries import rpo_seconds
@@ -119,6 +121,7 @@ def lists_of(items: Iterable[Item], now: float) -> Lists:
         "problems": list(_problems(of, now)),
         "policies": sorted((_policy_row(item, now) for item in of[VOLUME_BACKUP_POLICY]), key=_policy_order),
         "banks": [_bank_row(item) for item in of[BACKUP_BANK]],
+        "standbys": [_standby_row(item) for item in of[VOLUME_STANDBY]],
     }
     severities = Counter(row["severity"] for row in volumes)
     without_policy = sum(_unprotected(policy).count for policy in of[VOLUME_BACKUP_POLICY])
@@ -417,7 +420,15 @@ def _problems(of: Mapping[str, list[Item]], now: float) -> Iterator[Row]:
     succeeded_at = {
         task: item.created_at for item in sorted(succeeded, key=lambda each: each.created_at) for task in _tasks(item)
     }
-    for kind in (BACKUP_BANK, VOLUME_RESTORE, VOLUME_BACKUP, BANK_CHECK, RECOVERY_POINT, VOLUME_BACKUP_POLICY):
+    for kind in (
+        BACKUP_BANK,
+        VOLUME_RESTORE,
+        VOLUME_BACKUP,
+        BANK_CHECK,
+        RECOVERY_POINT,
+        VOLUME_BACKUP_POLICY,
+        VOLUME_STANDBY,
+    ):
         for item in sorted((each for each in of[kind] if each.raw), key=lambda each: -each.created_at):
             has_ended = item.phase in TERMINAL_PHASES
             if item.phase == "Canceled" or (has_ended and succeeded_at.get(_tasks(item)[0], 0) > item.created_at):
@@ -489,6 +500,20 @@ def _policy_row(item: Item, now: float) -> Row:
 
 def _policy_order(row: Row) -> tuple[Any, ...]:
     return row["severity"] == "good", row["nextRun"], row["namespace"], row["name"]
+
+
+def _standby_row(item: Item) -> Row:
+    standby = VolumeStandby(item.raw)
+    return {
+        "namespace": item.namespace,
+        "name": item.name,
+        "site": standby.spec.site,
+        "fault": "" if item.ready else item.reason,
+        "message": standby.condition("Ready").message,
+        "volumes": standby.status.volume_count,
+        "readyVolumes": standby.status.ready_count,
+        "oldestSnapshotAt": unix_time(standby.status.oldest_snapshot_at),
+    }
 
 
 def _bank_row(item: Item) -> Row:

@@ -33,7 +33,7 @@ from cinderbank.backup.sets import CONSISTENT_TAG
 from cinderbank.bank.catalog.selector import Point, lean
 from cinderbank.client.advice import problems
 from cinderbank.client.catalog.from_cluster import claim_in, point_of
-from cinderbank.client.cluster import NOT_INSTALLED, Cluster
+from cinderbank.client.cluster import NOT_INSTALLED, Cluster, unserved
 from cinderbank.errors import AuthRefused, CinderbankError, Forbidden, SourceGone
 from cinderbank.kube.list_watch import ListWatch
 from cinderbank.kube.objects import Raw
@@ -249,6 +249,9 @@ class Collection(ListWatch):
             self.current_at = time.time()
             return RETRY_SECONDS
         self._version, is_forbidden = None, isinstance(error, Forbidden)
+        if not self._is_watching and not self.items and isinstance(error, unserved(self.kind)):
+            self.current_at, self.error = time.time(), None
+            return RETRY_SECONDS + FORBIDDEN_RETRY_SECONDS
         # An expired watch is no outage, and neither is a user who may only list.
         if not (self._is_watching and isinstance(error, SourceGone | Forbidden)):
             self.error = error

@@ -33,6 +33,7 @@ from cinderbank.client.policy.specs import selecting
 from cinderbank.client.restore.dry_run import Planned, plan, volumes_in, with_lost
 from cinderbank.client.restore.mixed_runs import with_runs_apart
 from cinderbank.client.restore.plan import RestorePlan, start_plan
+from cinderbank.client.standby import only_other_site
 from cinderbank.errors import Forbidden, InvalidSpec
 from cinderbank.facts import BackupSelector, VolumeFacts, Warned
 from cinderbank.jobs.job import JobCloud
@@ -53,6 +54,7 @@ class InCluster:
     def __init__(self, cluster: Cluster, arguments: argparse.Namespace) -> None:
         self.cluster, self._arguments = cluster, arguments
         self.namespace = cluster.namespace
+        self._is_without_bank = vars(arguments).get("standby") == "as-is"
 
     def for_bank(self, namespace: str, bank: str | None) -> InCluster:
         return InCluster(
@@ -69,10 +71,12 @@ class InCluster:
     @cached_property
     def _synced(self) -> Synced:
         """The bank after a new sync of its catalog. `get` changes nothing, and says how old the catalog is instead."""
-        return Synced(self._bank) if "kind" in vars(self._arguments) else synced(self.cluster, self._bank)
+        is_left_alone = "kind" in vars(self._arguments) or self._is_without_bank
+        return Synced(self._bank) if is_left_alone else synced(self.cluster, self._bank)
 
     def _listed(self) -> list[BackupRow]:
-        return from_cluster.in_cluster(self.cluster, BackupBank(self._synced.bank).metadata.name)
+        read = from_cluster.up_to_standby if self._is_without_bank else from_cluster.in_cluster
+        return read(self.cluster, BackupBank(self._synced.bank).metadata.name)
 
     def catalog_state(self) -> str:
         return catalogue_state(self._synced.bank)
@@ -112,6 +116,12 @@ class InCluster:
         return server_backups(names, self.cloud())
 
     def volumes(self, site: str | None) -> list[tuple[str, str]]:
+        if self._is_without_bank:
+            points = self.history()
+            site = site or only_other_site(points, BackupBank(self._bank).spec.site)
+            if not (found := sorted({each.volume for each in points if each.key.site == site})):
+                raise InvalidSpec(f"no VolumeStandby has a volume of site {site}; see `cinderbank get standbys`")
+            return [*found]
         say(self.catalog_state())
         return volumes_in(self.cluster, self._synced.bank, site)
 

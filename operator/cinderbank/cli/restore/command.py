@@ -29,7 +29,7 @@ from cinderbank.client.restore.plan import RestorePlan
 from cinderbank.client.restore.plan_volumes import plan_all, plan_named
 from cinderbank.client.restore.requests import AllVolumesRequest, ServerRequest
 from cinderbank.client.restore.servers import members_of
-from cinderbank.client.run_specs import RestoreRequest, restore_specs
+from cinderbank.client.run_specs import STANDBY_MODES, RestoreRequest, restore_specs
 from cinderbank.errors import CinderbankError, InvalidSpec
 from cinderbank.facts import Warned
 from cinderbank.kube.objects import VOLUME_RESTORE
@@ -71,6 +71,11 @@ VOLUME_OPTIONS = (
     Option("--volume-type", was="--type", help="volume type of the new volumes"),
     Option("--availability-zone", was="--zone", help="availability zone of the new volumes"),
     Option("--size-gib", type=number(1, 1 << 24), metavar="GIB", help="size of the new volumes"),
+    Option(
+        "--standby",
+        choices=tuple(STANDBY_MODES),
+        help="auto takes standby volumes (default), never leaves them alone, as-is takes them without the bank",
+    ),
 )
 
 

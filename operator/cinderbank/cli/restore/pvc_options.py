@@ -72,7 +72,7 @@ _NEEDS = {
 }
 """An option needs one of these."""
 _OF_BACKUP = ("--as-of", "--site", "--tag", "--mixed-runs")
-_OF_VOLUME = ("--name", "--to-pvc", "--volume-type", "--availability-zone", "--size-gib", *_MAPPINGS)
+_OF_VOLUME = ("--name", "--to-pvc", "--volume-type", "--availability-zone", "--size-gib", "--standby", *_MAPPINGS)
 _EXCLUDES = {
     "--replace": ("--all-volumes", "--server"),
     "--undo": ("--all-volumes", "--server", *_OF_BACKUP, *_OF_VOLUME),

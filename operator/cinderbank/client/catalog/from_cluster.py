@@ -18,6 +18,7 @@ from cinderbank.client.catalog.from_bank import BackupRow
 from cinderbank.client.cluster import Cluster, title
 from cinderbank.facts import BackupId, BackupSelector, PointKey, VolumeId, Warned
 from cinderbank.kube.objects import RECOVERY_POINT, VOLUME_BACKUP, Raw
+from cinderbank.kube.standby_backups import recovery_points
 from cinderbank.ports.bank import Unreadable
 from cinderbank.runs.state import Phase
 
@@ -95,6 +96,17 @@ def in_cluster(cluster: Cluster, bank: str) -> list[BackupRow]:
             fault = point.fault or made.point.fault
             found[point.key] = BackupRow(replace(point, fault=fault), server or made.server, bootable)
     return list(found.values())
+
+
+def up_to_standby(cluster: Cluster, bank: str) -> list[BackupRow]:
+    """As `in_cluster`, but the newest backup of a volume with a standby is its recovery point. The other volumes stay in
+    the list, so that a plan reports them."""
+    ready = {point.volume: point for point in map(Point.of, recovery_points(cluster.api, cluster.namespace, bank))}
+    rows = {each.key: BackupRow(each) for each in ready.values()}
+    for row in in_cluster(cluster, bank):
+        if (last := ready.get(row.point.volume)) is None or row.point.key.backup_id <= last.key.backup_id:
+            rows[row.point.key] = row
+    return [*rows.values()]
 
 
 def _listed(objects: Iterable[Raw]) -> Iterator[BackupRow]:

@@ -85,7 +85,7 @@ def _operator(cluster: Cluster) -> Iterator[Finding]:
 
 def _objects(cluster: Cluster) -> Iterator[Finding]:
     for kind, word in WORDS.items():
-        objects = list(cluster.all(kind))
+        objects = list(cluster.all_if_served(kind))
         yield from examine_objects(objects)
         if not objects and kind == BACKUP_BANK:
             yield Finding("problem", word, f"Namespace {cluster.namespace} has no BackupBank. Run `cinderbank init`.")

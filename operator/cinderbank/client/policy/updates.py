@@ -12,6 +12,7 @@ from cinderbank.client.policy.specs import usual_rpo
 from cinderbank.client.spec_overrides import merged
 from cinderbank.errors import Conflict, InvalidSpec
 from cinderbank.kube.objects import Raw
+from cinderbank.model import ApiModel
 
 ATTEMPTS = 5
 _MANAGERS = {
@@ -60,18 +61,23 @@ def change_warnings(policy: Raw, spec: Raw) -> Iterator[str]:
 def change_policy(cluster: Cluster, policy: Raw, spec: Raw) -> Raw:
     """Gives this very policy the new spec, and returns it. Idempotent. Raises Conflict if its spec is no longer that of
     `policy`, and SourceGone."""
+    return change_spec(cluster, policy, spec, VolumeBackupPolicySpec)
+
+
+def change_spec(cluster: Cluster, raw: Raw, spec: Raw, model: type[ApiModel]) -> Raw:
+    """As `change_policy`, for an object whose spec has this model."""
     for _ in range(ATTEMPTS):
-        present = cluster.again(policy)
-        if present["spec"] != policy["spec"]:
+        present = cluster.again(raw)
+        if present["spec"] != raw["spec"]:
             with suppress(InvalidSpec):  # compares with the defaults that the API server adds
-                if VolumeBackupPolicySpec.read(present["spec"], "spec") == VolumeBackupPolicySpec.read(spec, "spec"):
+                if model.read(present["spec"], "spec") == model.read(spec, "spec"):
                     return present
             break
         version = {field: present["metadata"][field] for field in ("uid", "resourceVersion")}
         with suppress(Conflict):  # usually the operator has written the status
             body = {"metadata": version, "spec": _patch(present["spec"], spec)}
-            return cluster.api.merge_patch(cluster.path(policy), body)
-    raise Conflict(f"{title(policy)} was changed by somebody else in the meantime, so this change was not made")
+            return cluster.api.merge_patch(cluster.path(raw), body)
+    raise Conflict(f"{title(raw)} was changed by somebody else in the meantime, so this change was not made")
 
 
 def _patch(before: Raw, after: Raw) -> Raw:

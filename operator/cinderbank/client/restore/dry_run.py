@@ -91,6 +91,7 @@ class Planned:
             "sizeBytes": planned.size_gib << 30,
             "transferBytes": planned.bytes_to_move,
             "cloud": self.cloud,
+            **({"standby": status.standby.name} if status.standby else {}),
         }
 
     @property
@@ -158,7 +159,9 @@ def with_lost(planned: Planned, lost: Iterable[Point]) -> Planned:
 
 def quota_warning(plans: Sequence[Planned]) -> str | None:
     """Each dry run compares only its own volume with the quota. This compares all of them together."""
-    found = [or_empty(each.restore.status.plan, Plan) for each in plans if each.problem is None]
+    found = [
+        or_empty(each.restore.status.plan, Plan) for each in plans if not (each.problem or each.restore.status.standby)
+    ]
     if len(found) < 2:
         return None
     quota = or_empty(found[0].quota_left, Quota)

@@ -40,6 +40,12 @@ class PlanTable:
         shared = [it.message for it, count in Counter(it for each in plans for it in each.noted).items() if count > 1]
         own = (f"{each.label}: {text}" for each in plans for text in each.warnings if text not in shared)
         warnings = [*notes, *shared, *own, *filter(None, [quota_warning(plans)])]
+        if standbys := sorted({it.name for each in plans if not each.problem and (it := each.restore.status.standby)}):
+            columns, rows = f"{columns} standby", [{"standby": None, **row} for row in rows]
+            warnings.append(
+                f"this takes the volumes of VolumeStandby {', '.join(standbys)}, which then no longer updates them. For"
+                " a practice restore, use --standby never"
+            )
         refused = {**{it.label: it.problem for it in plans if it.problem}, **(problems or {})}
         return cls(columns, rows, warnings, refused, sorted({each.cloud for each in plans}))
 

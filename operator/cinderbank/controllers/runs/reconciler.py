@@ -35,6 +35,7 @@ from cinderbank.controllers.context.orphans import PATIENCE
 from cinderbank.controllers.context.set_index import SetOf
 from cinderbank.controllers.ownership import Ownership, asks_to_adopt
 from cinderbank.controllers.runs.devices import KubeDevices
+from cinderbank.controllers.runs.standbys import KubeStandbys, StandbyBank
 from cinderbank.controllers.runs.unavailable_bank import ClosedBank, works_without_bank
 from cinderbank.errors import (
     AuthRefused,
@@ -46,6 +47,7 @@ from cinderbank.errors import (
     Permanent,
     SourceGone,
     Unavailable,
+    Unsupported,
 )
 from cinderbank.facts import BackupId, Named, PointKey, VolumeId
 from cinderbank.kube.client import is_torn_down
@@ -62,7 +64,8 @@ from cinderbank.ports.bank import Bank
 from cinderbank.restore.pvc_state import Undone
 from cinderbank.restore.quota import restore_standings
 from cinderbank.restore.reconcile import RESTORE
-from cinderbank.restore.steps import OnDelete, RestoreMemory, RestoreRequest, SwapContext
+from cinderbank.restore.standby_state import UNAVAILABLE, StandbyMode
+from cinderbank.restore.steps import OnDelete, RestoreContext, RestoreMemory, RestoreRequest, SwapContext
 from cinderbank.runs import intents
 from cinderbank.runs.reconcile import Kind, TickResult, tick, tick_blocked
 from cinderbank.runs.retry import NO_TRANSFER_SLOT
@@ -135,6 +138,8 @@ class Reconciler(ABC):
         if not isinstance(memory, BackupMemory):
             last = intents.WRITTEN if memory.is_direct else intents.VOLUME
             reads_nothing = memory.source is None and memory.claim is not None
+            if isinstance(memory, RestoreMemory) and memory.standby and memory.standby.is_active:
+                reads_nothing = not has_created and error is None  # it may wait for an update that is behind it
             stays = stays and outcome is None and not (reads_nothing or intents.made_something(memory, last))
         elif outcome is not None:
             stays = has_created and not outcome.final and abs(self._context.clock.now() - outcome.at) < CLEAN_UP_TURN
@@ -277,7 +282,11 @@ class Reconciler(ABC):
         try:
             if not bank_name:
                 raise BrokenInvariant("an undo has no bank")
-            bank = context.open_bank(key.namespace, bank_name)
+            if getattr(spec, "standby", None) is StandbyMode.AS_IS:
+                unread = Unsupported("spec.standby is AsIs, so the bank is not read", reason=UNAVAILABLE)
+                bank, closed = None, cast(Bank, StandbyBank(unread, context, key.namespace, bank_name))
+            else:
+                bank = context.open_bank(key.namespace, bank_name)
         except CinderbankError as error:
             if not (is_ending and is_deleted and bank):  # a BackupBank is deleted with its namespace
                 if bank_name and not works_without_bank(memory, is_ending=is_ending):
@@ -466,6 +475,14 @@ class RestoreReconciler(Reconciler):
     spec = VolumeRestoreSpec
     status = VolumeRestoreStatus
 
+    def __init__(self, context: Context) -> None:
+        super().__init__(context)
+        self._seen_at: dict[str, dict[str, datetime]] = {}
+
+    def forget(self, key: Key) -> None:
+        self._seen_at.pop(key.uid, None)
+        super().forget(key)
+
     def reconcile(self, key: Key, raw: Raw) -> float | None:
         if has_ranges_as_objects(raw):
             lost = LostRanges.read(raw["status"]["lost"], "status.lost").dump()
@@ -474,10 +491,15 @@ class RestoreReconciler(Reconciler):
         self._context.claim_restores.see(key, raw)  # the watch may not have brought its last status yet
         return super().reconcile(key, raw)
 
+    def _world(self, key: Key, raw: Raw, spec: Any, bank_name: str, records: Records, memory: Memory) -> TickContext:
+        world = cast(RestoreContext, super()._world(key, raw, spec, bank_name, records, memory))
+        mode, seen_at = spec.standby or StandbyMode.AUTO, self._seen_at.setdefault(key.uid, {})
+        return replace(world, standbys=KubeStandbys(self._context, key, mode, bank_name, world.project, seen_at))
+
     def context_type(self, key: Key, spec: VolumeRestoreSpec) -> Callable[..., TickContext]:
         claim = spec.target.persistent_volume_claim
         if claim is None:
-            return TickContext
+            return RestoreContext
         peers = partial(
             self._context.claim_restores.peers, key.namespace, claim.name, claim.set.name if claim.set else ""
         )

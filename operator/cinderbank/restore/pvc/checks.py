@@ -49,9 +49,14 @@ def with_nodes(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
 
 def for_claim(o: RestoreObserved, placement: Placement, claim: ClaimedVolume) -> Placement:
     """The placement that suits the claim, with warnings of what will not work."""
-    placement = _in_zone_of_nodes(o, _with_type_of_class(o, placement))
+    placement = for_cluster(o, placement)
     found = (*_sharing(o, placement, claim), *_secrets(o, claim))
     return replace(placement, warnings=(*placement.warnings, *found))
+
+
+def for_cluster(o: RestoreObserved, placement: Placement) -> Placement:
+    """The placement that suits the StorageClass and the nodes."""
+    return _in_zone_of_nodes(o, _with_type_of_class(o, placement))
 
 
 def _type_named(o: RestoreObserved, name: str | None) -> VolumeTypeFacts | None:

@@ -1,4 +1,4 @@
-"""Reads a snapshot from Ceph, and writes or compares a new volume there, through librbd."""
+"""Reads a snapshot from Ceph, and writes or compares a new volume or a standby volume there, through librbd."""
 
 from __future__ import annotations
 
@@ -13,12 +13,12 @@ from cinderbank.bank.format.manifest import Manifest, SourceHash
 from cinderbank.bank.metadata.keyring import BackupKeys
 from cinderbank.bank.store.interface import Buffer
 from cinderbank.ceph.image import Image, open_image
-from cinderbank.ceph.object_versions import chunk_stamps
+from cinderbank.ceph.object_versions import chunk_stamps, image_stamp
 from cinderbank.errors import DataCorrupt, Unsupported
-from cinderbank.facts import ENCRYPTION_TAG, LostRanges
+from cinderbank.facts import ENCRYPTION_TAG, LostRanges, Updated
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.ports.ceph import CEPH_UNUSABLE, RbdVolume
-from cinderbank.ports.jobs import CompareTransfer, RestoreTransfer
+from cinderbank.ports.jobs import CompareTransfer, RestoreTransfer, UpdateTransfer
 from cinderbank.transfer.change_tracking import ChangeTracker
 from cinderbank.transfer.content_format import LOOKED_AT_BYTES, content_format
 from cinderbank.transfer.pipeline import Unread
@@ -26,9 +26,12 @@ from cinderbank.transfer.progress import ProgressMeter
 from cinderbank.transfer.transport.device import device_limits
 from cinderbank.transfer.transport.disk import compare_disk, part_ranges, write_disk
 from cinderbank.transfer.transport.interface import BeginAttempt, JobTransport
+from cinderbank.transfer.transport.update import DiskUpdate
 
 _RESTORING = "cinderbank.restoring"
 """RBD metadata of an image that was empty when a restore began to write it. Tenants cannot set it."""
+_STANDBY = "cinderbank.standby"
+"""RBD metadata of an image that was empty when it became a standby volume: its id, and the sequence of its last job."""
 _WATCHER_SECONDS = 45
 """Ceph forgets the client of an attempt that was killed after 30 seconds (osd_client_watch_timeout)."""
 
@@ -75,9 +78,8 @@ class CephTransport(JobTransport):
         return attempt.finish(SourceHash(), None, None, looks_like, stamps)
 
     def restore(self, transfer: RestoreTransfer, reader: BackupReader, meter: ProgressMeter) -> LostRanges | None:
-        manifest, marker = reader.manifest, f"{self.volume.volume_id} {transfer.backup_id}"
-        if manifest.escrow is not None or ENCRYPTION_TAG in manifest.description.tags:
-            raise Unsupported("the backup is of a volume that Cinder encrypts", reason=CEPH_UNUSABLE)
+        marker = f"{self.volume.volume_id} {transfer.backup_id}"
+        _refuse_encrypted(reader.manifest)
         if self.volume.size_bytes < reader.geometry.size_bytes:
             raise Unsupported(f"volume {self.volume.volume_id} is smaller than the backup", reason=CEPH_UNUSABLE)
         with open_image(self.volume, writes=True) as image:
@@ -94,6 +96,35 @@ class CephTransport(JobTransport):
             image.set_metadata(_RESTORING, None)
         return lost
 
+    def update(self, transfer: UpdateTransfer, update: DiskUpdate) -> Updated:
+        reader, meter = update.reader, update.meter
+        _refuse_encrypted(reader.manifest)
+        with open_image(self.volume, writes=True) as image:
+            self._wait_until_unused(image)
+            image.lock()
+            disk = _RbdDisk(image, reader.geometry.chunk_bytes)
+            if self._mark_as_standby(image, transfer.sequence):
+                write_disk(reader, disk, image.size_bytes, meter, salvage=False, resumes=False)
+                return Updated(compared_all=True, stamp=image_stamp(image))
+            is_untouched = transfer.stamp == image_stamp(image) if transfer.stamp else transfer.is_untouched
+            if is_untouched and update.is_empty:
+                meter.add(image.size_bytes, reused=image.size_bytes)
+                return Updated(compared_all=False, stamp=transfer.stamp)
+            result = update.apply(disk, image.size_bytes, is_untouched=is_untouched)
+            return replace(result, stamp=image_stamp(image))
+
+    def _mark_as_standby(self, image: Image, sequence: int) -> bool:
+        """Return True if the image is new. Raises Unsupported unless this job may write it."""
+        volume_id, _, last = (image.metadata(_STANDBY) or "").partition(" ")
+        is_new = volume_id != self.volume.volume_id
+        if is_new and image.has_data():
+            message = f"{image.name} has data that no standby has written through Ceph, so it is not written"
+            raise Unsupported(message, reason=CEPH_UNUSABLE)
+        if not is_new and not (last.isdecimal() and int(last) < sequence):
+            raise Unsupported(f"a later job has written {image.name}; check the operator's clock", reason=CEPH_UNUSABLE)
+        image.set_metadata(_STANDBY, f"{self.volume.volume_id} {sequence}")
+        return is_new
+
     def _wait_until_unused(self, image: Image) -> None:
         for _ in range(_WATCHER_SECONDS):
             if not image.has_other_clients():
@@ -104,6 +135,11 @@ class CephTransport(JobTransport):
     def compare(self, transfer: CompareTransfer, reader: BackupReader, meter: ProgressMeter) -> LostRanges | None:
         with open_image(self.volume) as image:
             return compare_disk(reader, _RbdDisk(image, reader.geometry.chunk_bytes), meter)
+
+
+def _refuse_encrypted(manifest: Manifest) -> None:
+    if manifest.escrow is not None or ENCRYPTION_TAG in manifest.description.tags:
+        raise Unsupported("the backup is of a volume that Cinder encrypts", reason=CEPH_UNUSABLE)
 
 
 @dataclass(frozen=True, slots=True)

@@ -27,15 +27,16 @@ from cinderbank.bank.store.concurrency import IN_FLIGHT_BYTES
 from cinderbank.bank.store.interface import Buffer
 from cinderbank.bank.store.parallel import meanwhile
 from cinderbank.errors import DataCorrupt, InvalidSpec, Retryable, Unsupported
-from cinderbank.facts import ENCRYPTION_TAG, MIB, Device, LostRanges
+from cinderbank.facts import ENCRYPTION_TAG, MIB, Device, LostRanges, Updated
 from cinderbank.ports.bank import BackupDescription
-from cinderbank.ports.jobs import CompareTransfer, RestoreTransfer
+from cinderbank.ports.jobs import CompareTransfer, RestoreTransfer, UpdateTransfer
 from cinderbank.runs.transport.disk_size import is_disk_of
 from cinderbank.transfer.content_format import LOOKED_AT_BYTES, content_format
 from cinderbank.transfer.pipeline import Limits, Unread, limits_for
 from cinderbank.transfer.progress import ProgressMeter
 from cinderbank.transfer.transport.disk import compare_disk, part_ranges, write_disk
 from cinderbank.transfer.transport.interface import BeginAttempt, JobTransport
+from cinderbank.transfer.transport.update import DiskUpdate
 
 MOST_HEADER_BYTES = 64 * MIB
 """Some back ends keep the LUKS header inside of the volume's size, so the device is shorter. LUKS2 takes 16 MiB."""
@@ -67,6 +68,12 @@ class DeviceTransport(JobTransport):
     def restore(self, transfer: RestoreTransfer, reader: BackupReader, meter: ProgressMeter) -> LostRanges | None:
         _require_its_encryption(self.device, reader)
         return write_backup(reader, self.device, meter, salvage=transfer.salvage, resumes=transfer.attempt > 1)
+
+    def update(self, transfer: UpdateTransfer, update: DiskUpdate) -> Updated:
+        _require_its_encryption(self.device, update.reader)
+        with open_device(self.device, update.reader.geometry.chunk_bytes, writes=True) as opened:
+            size_bytes = max(self.device.size_bytes, opened.size_bytes)
+            return update.apply(opened, size_bytes, is_untouched=transfer.is_untouched)
 
     def compare(self, transfer: CompareTransfer, reader: BackupReader, meter: ProgressMeter) -> LostRanges | None:
         return compare_backup(reader, self.device, meter)

@@ -84,7 +84,7 @@ def write_disk(
     entries = reader.entries_left() if salvage else reader.entries()
     lost = _each_chunk(write, entries, reader, meter, skips_holes=disk.starts_as_zeros)
     behind = range(geometry.chunk_count, -(-size_bytes // geometry.chunk_bytes))
-    for _ in behind if disk.starts_as_zeros else _in_order(write, ((index, None) for index in behind), reader):
+    for _ in behind if disk.starts_as_zeros else in_order(write, ((index, None) for index in behind), reader):
         meter.add(geometry.chunk_bytes, zero=geometry.chunk_bytes)
     disk.flush()
     return lost
@@ -118,14 +118,14 @@ def _each_chunk(
 ) -> LostRanges | None:
     """Return the ranges of the chunks for which `work` is true."""
     ranges = RangeCollector()
-    for index, (entry, is_marked) in enumerate(_in_order(work, enumerate(entries), reader, skips_holes=skips_holes)):
+    for index, (entry, is_marked) in enumerate(in_order(work, enumerate(entries), reader, skips_holes=skips_holes)):
         length = reader.geometry.chunk_length(index)
         meter.add(length, zero=length if entry is None or entry.is_hole else 0)
         ranges.add(length, is_marked)
     return ranges.lost()
 
 
-def _in_order(
+def in_order(
     work: Work, chunks: Iterable[tuple[int, Entry | None]], reader: BackupReader, *, skips_holes: bool = False
 ) -> Iterator[tuple[Entry | None, bool]]:
     """Work on several chunks at once, and yield the results in order. No thread runs any more when it raises."""

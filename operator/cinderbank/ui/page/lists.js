@@ -162,6 +162,17 @@ export const LISTS = {
       Action: policyButtons,
     }),
   },
+  standbys: {
+    title: "Standbys",
+    optional: true,
+    empty: "There is no standby. `cinderbank standby` creates one.",
+    show: table({
+      Standby: (row) => lines(el("b", row.name), joined(row.namespace, `follows ${row.site}`)),
+      State: (row) => lines(health(row.fault, "Ready"), row.fault && row.message),
+      Volumes: (row) => `${number(row.readyVolumes)} of ${number(row.volumes)} ready`,
+      "Oldest data (lag)": (row) => when(row.oldestSnapshotAt),
+    }),
+  },
   banks: {
     title: "Banks",
     empty: "There is no bank. `cinderbank init` creates one.",

@@ -13,7 +13,7 @@ const ROWS = 50;
 const ROWS_IN_OVERVIEW = 6;
 const PROBLEMS_IN_OVERVIEW = 2;
 const NIGHTS_OF_ONE_VOLUME = 31;
-const OVERVIEW = ["problems", "running", "volumes", "policies", "banks"];
+const OVERVIEW = ["problems", "running", "volumes", "policies", "standbys", "banks"];
 
 function tiles({ counts, complete }) {
   const tile = (view, count, severity, label) => el(`a.${complete && count ? severity : "muted"}`,
@@ -55,6 +55,7 @@ async function syncCatalogs() {
 function section(name, data, place) {
   const { title, empty, show: whole, early = whole, legend } = LISTS[name];
   const page = data.lists[name];
+  if (LISTS[name].optional && place.view === "overview" && !page.total) return null;
   const isHead = place.view === "volume" && name === "volumes";
   if (isHead && data.complete && page.total) return volume(page.rows[0]);
   const show = data.complete ? whole : page.total > 0 && !isHead && early;

@@ -30,8 +30,9 @@ export function restore(row) {
         credentials(answer.credentials),
       ];
       const salvage = checkbox("Salvage: restore zeros in place of missing or damaged data", "salvage");
+      const keepStandby = checkbox("Practice restore: do not take a standby volume", "keepStandby");
       const isOpen = !answer.credentials || row.fault;
-      return { fields: [field("Name of the new volume", "name", newName, AS_IT_WAS), more(isOpen, options, salvage)] };
+      return { fields: [field("Name of the new volume", "name", newName, AS_IT_WAS), more(isOpen, options, [salvage, keepStandby])] };
     },
 
     async plan(values) {
@@ -47,7 +48,9 @@ export function restore(row) {
           "Data as of": plan.snapshotAt,
           "To transfer": size(plan.transferBytes),
         },
-        effect: "The restore creates a new volume and does not change existing volumes. The first backup of the new volume is a full backup.",
+        effect: plan.standby
+          ? `The restore takes the volume of standby ${plan.standby}, which then no longer updates it. To avoid that, choose a practice restore.`
+          : "The restore creates a new volume and does not change existing volumes. The first backup of the new volume is a full backup.",
         warnings,
         async start() {
           await call("start", { restore });

@@ -1,0 +1,270 @@
+"""The custom resource VolumeStandby: Cinder volumes at a recovery site that follow the backups of another site."""
+
+from __future__ import annotations
+
+from enum import StrEnum
+from typing import Annotated, Literal
+
+from pydantic import Field
+
+from cinderbank.api.volume_restore import Mappings, Name, SourceName
+from cinderbank.model import (
+    AGE,
+    MESSAGE,
+    REASON,
+    WAITING,
+    ApiModel,
+    BackupULID,
+    CloudCredentialsRef,
+    CloudID,
+    Column,
+    Conditions,
+    Count,
+    Duration,
+    ObjectName,
+    ObjectRef,
+    Resource,
+    SiteName,
+    Tags,
+    Time,
+    Word,
+    condition_path,
+    immutable,
+)
+from cinderbank.restore.standby_state import StandbyMode
+
+MOST_VOLUMES = 256
+_ANEW = "create another VolumeStandby instead"
+_Names = Annotated[tuple[SourceName, ...], Field(max_length=MOST_VOLUMES)]
+
+
+class StandbySelector(ApiModel):
+    """Selects backed-up volumes."""
+
+    volumes: _Names = ()
+    """Names or IDs of volumes at the original site."""
+    pvcs: _Names = ()
+    """PVCs at the original site, as NAMESPACE/NAME, or as NAME if the namespace has the same name as this one."""
+    namespaces: Annotated[tuple[ObjectName, ...], Field(max_length=64)] = ()
+    """Selects all PVCs of these namespaces at the original site."""
+    exclude: _Names = ()
+    """Volumes and PVCs to leave out, in the form of the fields volumes and pvcs."""
+    tags: Annotated[Tags, Field(max_length=32)] = Field(default_factory=dict)
+    """Only backups with all of these tags are used."""
+
+
+class VolumeStandbySpec(ApiModel):
+    """Which volumes to keep ready, and where."""
+
+    rules = tuple(immutable(each, _ANEW, required=True) for each in ("bankRef", "site"))
+
+    bank_ref: ObjectRef
+    """The BackupBank to read from. It may be ReadOnly."""
+    site: SiteName
+    """The site whose backups are followed."""
+    cloud_credentials_ref: CloudCredentialsRef
+    """Credentials for the OpenStack project that gets the standby volumes. The project cannot be changed."""
+    selector: StandbySelector = StandbySelector()
+    """Selects the volumes that match any entry of volumes, pvcs or namespaces. If these are empty, all volumes of the
+    site are selected. The limit is 256 volumes."""
+    volume_type: Name | None = None
+    """Volume type of new standby volumes. The default is chosen as for a VolumeRestore."""
+    availability_zone: Name | None = None
+    """Availability zone of new standby volumes. The default is chosen as for a VolumeRestore."""
+    mappings: Mappings = Field(default_factory=Mappings)
+    """Maps volume types, availability zones and StorageClasses of the original site to those of this site. Use the same
+    mappings in the restore, because it takes only a standby volume of the type and zone that it needs."""
+    interval: Duration = "1m"
+    """How often the bank is checked for new backups. Values below 5s count as 5s."""
+    max_lag: Duration | None = None
+    """Ready is False while the data of a volume is older than this, for example 2h. If unset, the lag does not affect
+    Ready, and the alert CinderbankStandbyLagging fires after 26 hours."""
+    deletion_policy: Literal["Retain", "Delete"] = "Retain"
+    """What happens to a standby volume when this object is deleted or no longer selects it. Retain keeps it, and a
+    VolumeStandby with the same namespace and name can adopt it. Volumes that were handed over are never deleted."""
+
+
+class StandbyBackup(ApiModel):
+    """A backup of the source."""
+
+    backup_id: BackupULID
+    """ID of the backup."""
+    snapshot_at: Time = Field(alias="snapshotTime")
+    """Time of its snapshot."""
+    run: Word = ""
+    """The run that made it. The volumes of one run advance together."""
+
+
+class Content(StandbyBackup):
+    """A backup that was written to the volume."""
+
+    content_hash: Word
+    """Identifies the data of the backup."""
+    size_gib: Count
+    """Size of the volume after the write."""
+    transport: Literal["Ceph", "Device"]
+    """The transport that wrote it."""
+    updated_at: Word = ""
+    """Cinder's updated_at after the write. Empty if a foreign attachment cannot be ruled out."""
+    stamp: Word = ""
+    """Digest of the versions of the volume's Ceph objects after the write."""
+    restore: Word = ""
+    """The VolumeRestore of the update. Its status describes the backup if the bank is lost."""
+
+
+class Lease(ApiModel):
+    """The exclusive right of one VolumeRestore to write the volume."""
+
+    restore: Word
+    """Name of the VolumeRestore."""
+    uid: Word
+    """UID of the VolumeRestore."""
+    mode: StandbyMode
+    """Its spec.standby."""
+    backup_id: BackupULID
+    """The backup that it writes."""
+    stage: Literal["Writing", "Written", "Released"] = "Writing"
+    """Writing, Written, or Released once the VolumeRestore may keep the volume."""
+
+
+class Refusal(ApiModel):
+    """Why a VolumeRestore does not get the volume."""
+
+    uid: Word
+    """UID of the VolumeRestore."""
+    message: Word
+    """Human-readable explanation."""
+
+
+class Failure(ApiModel):
+    """Why the volume is not created or updated."""
+
+    reason: Word
+    """Stable, machine-readable reason, for example QuotaTooSmall."""
+    message: Word
+    """What failed, and what to do about it."""
+    retry_at: Time = Field(alias="nextTryTime")
+    """When the operator tries again."""
+
+
+class Handover(ApiModel):
+    """A volume that a restore has taken."""
+
+    restore: Word = ""
+    """Name of the VolumeRestore."""
+    volume_id: CloudID
+    """ID of the volume. Once it is deleted, a new standby volume is created."""
+    is_as_is: bool = Field(alias="asIs", default=False)
+    """True if it was taken without the bank. The other volumes of its run then stay at that run."""
+
+
+class VolumeState(StrEnum):
+    FILLING = "Filling"
+    CURRENT = "Current"
+    UPDATING = "Updating"
+    MODIFIED = "Modified"
+    IN_USE = "InUse"
+    FAILED = "Failed"
+    HANDING_OVER = "HandingOver"
+    USED_UP = "UsedUp"
+
+
+class StandbyVolume(ApiModel):
+    """The standby of one volume or PVC."""
+
+    source: SourceName
+    """NAMESPACE/NAME of the backed-up PVC, or the ID of a backed-up volume without a PVC."""
+    source_volume_id: Word = ""
+    """ID of the backed-up volume."""
+    name: Word = ""
+    """Name of the backed-up volume."""
+    state: VolumeState = VolumeState.FILLING
+    """Filling, Current, Updating, Modified (possibly written by somebody else), InUse, Failed, HandingOver or UsedUp."""
+    message: Word = ""
+    """Human-readable explanation of the state."""
+    volume_id: CloudID | None = None
+    """ID of the standby volume in Cinder. Do not attach it."""
+    size_gib: Count = 0
+    """Size of the standby volume."""
+    volume_type: Word = ""
+    """Volume type of the standby volume."""
+    availability_zone: Word = ""
+    """Availability zone of the standby volume."""
+    requested_type: Word | None = None
+    """The volume type that was requested. Unset for the cloud's default."""
+    requested_zone: Word | None = None
+    """The availability zone that was requested. Unset for the cloud's default."""
+    recovery_point: Content | None = None
+    """The backup that a failover without the bank gives. It changes when all volumes of a run have the new backup."""
+    target: StandbyBackup | None = None
+    """The backup of the newest complete run."""
+    content: Content | None = None
+    """The backup that was last written to the volume. Unset if that write was interrupted."""
+    snapshot_id: CloudID | None = None
+    """The snapshot that preserves the recovery point during an update."""
+    update: Word | None = None
+    """Name of the VolumeRestore of the current update."""
+    lease: Lease | None = None
+    """The VolumeRestore that may write the volume."""
+    handover: Handover | None = None
+    """Set once a restore has taken the volume."""
+    failure: Failure | None = None
+    """Why the volume is not created or updated."""
+    failures: Count = 0
+    """Number of consecutive failures."""
+    refusal: Refusal | None = None
+    """For internal use. The last VolumeRestore that was refused."""
+    sequence: Count = 0
+    """For internal use. Numbers the leases, updates and snapshots."""
+    is_blank: bool = Field(alias="blank", default=False)
+    """For internal use. True from the creation of the volume until it is filled."""
+    has_snapshots: bool = Field(alias="supportsSnapshots", default=False)
+    """True once the storage backend has created a snapshot of the volume."""
+    obsolete_volume_ids: Annotated[tuple[CloudID, ...], Field(max_length=64)] = Field(
+        alias="obsoleteVolumeIDs", default=()
+    )
+    """Former standby volumes that are being deleted."""
+
+
+class VolumeStandbyStatus(ApiModel):
+    """The state of the standby. Only the operator writes it."""
+
+    observed_generation: Count | None = None
+    """The metadata.generation that this status describes."""
+    conditions: Conditions | None = None
+    """Ready is True if every volume has a verified recovery point and follows the bank. Synced is True if every volume
+    has the newest complete run. Reconciling is True while the operator works towards Ready. Stalled is True if manual
+    action is needed. Accepted is False if the cloud credentials cannot be used."""
+    project: Word | None = None
+    """ID, region and Keystone of the OpenStack project of the volumes."""
+    volume_count: Count | None = None
+    """Number of selected volumes."""
+    ready_count: Count | None = None
+    """Number of volumes with a verified recovery point."""
+    oldest_snapshot_at: Time | None = Field(alias="oldestSnapshotTime", default=None)
+    """Time of the oldest recovery point. Its age is the lag."""
+    volumes: Annotated[tuple[StandbyVolume, ...], Field(max_length=MOST_VOLUMES)] = ()
+    """The standby of each selected volume or PVC."""
+
+
+VOLUME_STANDBY = Resource(
+    kind="VolumeStandby",
+    plural="volumestandbys",
+    short_name="vsb",
+    description="VolumeStandby keeps Cinder volumes at a recovery site up to date with the backups of another site."
+    " A VolumeRestore takes such a volume instead of transferring all data.",
+    spec=VolumeStandbySpec,
+    status=VolumeStandbyStatus,
+    status_default={"conditions": WAITING},
+    watched=False,
+    columns=(
+        Column("Site", ".spec.site", "Site whose backups are followed"),
+        Column("Volumes", ".status.volumeCount", "Number of selected volumes", type="integer"),
+        Column("Lag", ".status.oldestSnapshotTime", "Age of the oldest recovery point", type="date"),
+        Column("Ready", condition_path("Ready"), "True if every volume is ready for a failover"),
+        REASON,
+        AGE,
+        Column("Bank", ".spec.bankRef.name", "The BackupBank", wide=True),
+        MESSAGE,
+    ),
+)

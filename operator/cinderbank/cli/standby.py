@@ -1,0 +1,155 @@
+"""The command `cinderbank standby`."""
+
+from __future__ import annotations
+
+import argparse
+import math
+import sys
+import time
+from contextlib import suppress
+
+import yaml
+
+from cinderbank.api.view import BackupBank, VolumeStandby
+from cinderbank.api.volume_standby import VolumeStandbySpec
+from cinderbank.cli.backends.in_cluster import InCluster
+from cinderbank.cli.backends.select import TIMEOUT, WAIT, request_of
+from cinderbank.cli.bank_config.location import is_without_cluster
+from cinderbank.cli.cluster import BANK_NAME, CREDENTIALS, SET, cluster_of, command, print_labeled
+from cinderbank.cli.command import AGREEMENT, CLUSTER, OUTPUT, SITE_NAME, Option, duration, names, options, pairs
+from cinderbank.cli.exit_codes import FAILED, OK, TRY_AGAIN
+from cinderbank.cli.output.formats import print_json, say
+from cinderbank.cli.output.sanitize import Verbatim
+from cinderbank.cli.restore.confirm import asked
+from cinderbank.cli.restore.pvc_options import MAPPING_OPTIONS
+from cinderbank.cli.schedule import OBJECT_NAME, spec_changes
+from cinderbank.client.advice import problems
+from cinderbank.client.cluster import Cluster, title
+from cinderbank.client.policy.updates import change_spec
+from cinderbank.client.standby import StandbyRequest, only_other_site, standby_spec
+from cinderbank.errors import InvalidSpec, Unavailable
+from cinderbank.kube.objects import VOLUME_STANDBY, Raw
+from cinderbank.model import API_VERSION
+
+
+@options(
+    Option("volumes", nargs="*", metavar="VOLUME", help="name or ID of a backed-up volume"),
+    names("--pvc", "keep a standby of this PersistentVolumeClaim (PVC)", "[NAMESPACE/]NAME", was="--claim"),
+    Option(
+        "--all-pvcs", action="store_true", help="keep a standby of every PVC of this namespace, including future ones"
+    ),
+    Option(
+        "--all-volumes", action="store_true", help="keep a standby of every volume of the site, including future ones"
+    ),
+    names("--exclude", "skip this volume or PVC"),
+    Option("--site", type=SITE_NAME, help="the site to follow (default: the only other site in the bank)"),
+    pairs("--tag", "NAME=VALUE", "use only backups with this tag"),
+    Option("--name", type=OBJECT_NAME, help="name of the VolumeStandby (default: the site)"),
+    Option("--volume-type", was="--type", help="volume type of the standby volumes"),
+    Option("--availability-zone", was="--zone", help="availability zone of the standby volumes"),
+    *MAPPING_OPTIONS,
+    Option(
+        "--max-lag", type=duration, metavar="DURATION", help="alert if the data of a volume is older (default: 26h)"
+    ),
+    SET,
+    AGREEMENT,
+    Option(*WAIT.names, action="store_true", help="wait until the standby is ready or needs attention"),
+    TIMEOUT,
+    BANK_NAME,
+    CREDENTIALS,
+    *CLUSTER,
+    Option(
+        *OUTPUT.names,
+        **{
+            **OUTPUT.how,
+            "choices": ("table", "json", "yaml"),
+            "help": "output format; yaml prints the object without creating it",
+        },
+    ),
+)
+def standby(arguments: argparse.Namespace) -> int:
+    """Keep volumes ready for a fast failover, by creating or changing a VolumeStandby.
+
+    Run it at the recovery site. `cinderbank restore` then takes these volumes
+    instead of transferring all data. If the object exists, the command asks for
+    confirmation and changes only the settings that you specify. See docs/standby.md.
+
+    Examples:
+      cinderbank standby --all-pvcs --site paris-1 --wait
+      cinderbank standby db files --name servers --map-type ssd=nvme --max-lag 2h
+      cinderbank standby --all-volumes --site paris-1 -o yaml > standby.yaml
+    """
+    if is_without_cluster(arguments.bank or ""):
+        raise InvalidSpec("a standby needs a cluster; --bank must name a BackupBank, which `cinderbank init` creates")
+    request, backend = request_of(StandbyRequest, arguments), InCluster(cluster_of(arguments), arguments)
+    cluster, is_manifest = backend.cluster, arguments.output == "yaml"
+
+    def site() -> str:
+        return request.site or only_other_site(backend.history(), BackupBank(cluster.bank(request.bank)).spec.site)
+
+    name = request.name or site()
+    old = None if is_manifest else cluster.get(VOLUME_STANDBY, name)
+    if not (old or request.has_selection):
+        raise InvalidSpec("name the volumes, or use --pvc, --all-pvcs or --all-volumes")
+    before = (
+        old["spec"]
+        if old
+        else {
+            "bankRef": {"name": backend.bank_name},
+            "site": site() if request.name else name,
+            "cloudCredentialsRef": backend.credentials,
+        }
+    )
+    spec, metadata = standby_spec(request, before, cluster.namespace), {"name": name, "namespace": cluster.namespace}
+    body: Raw = {"apiVersion": API_VERSION, "kind": VOLUME_STANDBY, "metadata": metadata, "spec": spec}
+    if is_manifest or (arguments.dry_run and arguments.output != "json"):
+        print(Verbatim(yaml.safe_dump(body, sort_keys=False)), end="")
+        return OK
+    stored = body if arguments.dry_run else _store(cluster, old, body, arguments)
+    if stored is None:
+        say("Nothing was changed.")
+        return FAILED
+    waits = (arguments.wait or arguments.timeout) and not arguments.dry_run
+    code, stored = _wait(cluster, stored, arguments.timeout or math.inf) if waits else (OK, stored)
+    if arguments.output == "json":
+        print_json({"items": [stored]})
+    else:
+        print(title(stored))
+        say(f"{command(arguments, 'describe', title(stored))} shows its state.")
+    return code
+
+
+def _store(cluster: Cluster, old: Raw | None, body: Raw, arguments: argparse.Namespace) -> Raw | None:
+    """Returns None if the user does not agree."""
+    if old is None:
+        return cluster.create(body)
+    before, after = (VolumeStandbySpec.read(each["spec"], "spec") for each in (old, body))
+    if before == after:
+        return old
+    print_labeled(spec_changes(before.dump(), after.dump()), sys.stderr)
+    if after.deletion_policy == "Delete" and after.selector != before.selector:
+        say("Warning: the standby volumes that are no longer selected will be deleted.")
+    return (
+        change_spec(cluster, old, body["spec"], VolumeStandbySpec)
+        if asked(f"Change {title(old)}?", arguments)
+        else None
+    )
+
+
+def _wait(cluster: Cluster, raw: Raw, seconds: float) -> tuple[int, Raw]:
+    deadline, shown = time.monotonic() + seconds, ""
+    while time.monotonic() < deadline:
+        found = VolumeStandby(raw)
+        if found.status.observed_generation == found.metadata.generation:
+            if (message := found.condition("Ready").message) != shown:
+                say(shown := message)
+            if found.holds("Synced") or found.holds("Stalled"):
+                return FAILED if found.holds("Stalled") else OK, raw
+        elif unseen := [each for each in problems(raw) if each.reason == "NotSeen"]:
+            say(f"{unseen[0].message}. {unseen[0].action}")
+            return TRY_AGAIN, raw
+        cluster.pause()
+        with suppress(Unavailable):
+            raw = cluster.again(raw)
+    say("The time is up. The operator continues.")
+    return TRY_AGAIN, raw

@@ -1,0 +1,64 @@
+"""Builds the spec of a VolumeStandby."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from datetime import timedelta
+
+from cinderbank.api.volume_standby import VolumeStandbySpec
+from cinderbank.bank.catalog.selector import Point
+from cinderbank.bank.layout import is_uuid
+from cinderbank.client.run_specs import RestoreRequest, mappings_of
+from cinderbank.client.spec_overrides import merged, with_fields
+from cinderbank.durations import duration_text
+from cinderbank.errors import InvalidSpec
+from cinderbank.kube.objects import VOLUME_STANDBY, Raw
+
+
+@dataclass(kw_only=True)
+class StandbyRequest(RestoreRequest):
+    all_volumes: bool = False
+    all_pvcs: bool = False
+    exclude: Sequence[str] = ()
+    max_lag: timedelta | None = None
+
+    @property
+    def has_selection(self) -> bool:
+        return bool(self.volumes or self.claim or self.all_volumes or self.all_pvcs)
+
+
+def only_other_site(points: Iterable[Point], own_site: str) -> str:
+    """The site to follow if the user has named none. Raises InvalidSpec unless there is exactly one."""
+    sites = {each.key.site for each in points}
+    if len(others := sites - {own_site}) != 1:
+        raise InvalidSpec(f"choose a site with --site; the bank has backups of: {', '.join(sorted(sites)) or 'none'}")
+    return others.pop()
+
+
+def standby_spec(request: StandbyRequest, before: Raw, namespace: str) -> Raw:
+    """Returns `before` with what the request specifies. A new selection replaces the old one. Raises InvalidSpec."""
+    if request.all_volumes and (request.volumes or request.claim or request.all_pvcs):
+        raise InvalidSpec("--all-volumes cannot be combined with volumes, --pvc or --all-pvcs")
+    mapped = [old for old, new in request.map_namespace if new == namespace]
+    if request.map_namespace and not (mapped and request.all_pvcs):
+        raise InvalidSpec(f"--map-namespace needs --all-pvcs and the form OLD={namespace}; or use --pvc OLD/NAME")
+    selector = {
+        "volumes": [each.lower() if is_uuid(each.lower()) else each for each in request.volumes] or None,
+        "pvcs": [*request.claim] or None,
+        "namespaces": (mapped or [namespace]) if request.all_pvcs else None,
+    }
+    narrowed = {"exclude": [*request.exclude], "tags": dict(request.tag)}
+    given = {
+        "site": request.site,
+        "bankRef": request.bank and {"name": request.bank},
+        "cloudCredentialsRef": request.credentials,
+        "selector": {**(selector if request.has_selection else {}), **{k: v for k, v in narrowed.items() if v}},
+        "volumeType": request.type,
+        "availabilityZone": request.zone,
+        "mappings": mappings_of(request),
+        "maxLag": request.max_lag and duration_text(request.max_lag),
+    }
+    spec = with_fields(VOLUME_STANDBY, merged(before, {k: v for k, v in given.items() if v}), request.set)
+    VolumeStandbySpec.read(spec, "spec")
+    return spec

@@ -1,0 +1,160 @@
+"""Shows a VolumeRestore what the VolumeStandbys of its namespace have for it (the interface `Standbys`)."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+
+from cinderbank.api.view import VolumeStandby
+from cinderbank.api.volume_standby import Content, StandbyVolume, VolumeState
+from cinderbank.bank.catalog.selector import Point, choose
+from cinderbank.controllers.context.clients import Context
+from cinderbank.controllers.runs.unavailable_bank import ClosedBank
+from cinderbank.errors import SourceGone
+from cinderbank.facts import BackupId, BackupSelector, Chosen, NoneChosen, Selection, VolumeId
+from cinderbank.kube.objects import VOLUME_STANDBY, Key
+from cinderbank.kube.paths import object_path
+from cinderbank.kube.standby_backups import recovery_points, standbys_of
+from cinderbank.ports.bank import BackupDescription
+from cinderbank.restore.standby_state import UNAVAILABLE, Base, Offer, StandbyMode, StandbyUse, source_name
+from cinderbank.runs.state import Transport
+
+
+def is_same_project(one: str | None, other: str) -> bool:
+    """Compares id and region. Two Secrets may spell the URL of one Keystone differently, and may omit the only region."""
+    pairs = zip((one or "?").split(" ")[:2], other.split(" "), strict=False)
+    return all(first == second for first, second in pairs if first and second)
+
+
+@dataclass(frozen=True, slots=True)
+class KubeStandbys:
+    context: Context
+    key: Key
+    mode: StandbyMode
+    bank_name: str
+    project: str
+    seen_at: dict[str, datetime]
+    """When this restore last saw each `updated_at` of its volume."""
+
+    def offers(self, found: BackupDescription) -> Sequence[Offer]:
+        return [
+            self._offer(standby, entry)
+            for standby in standbys_of(self.context.api, self.key.namespace, self.bank_name)
+            for entry in standby.status.volumes
+            if standby.spec.site == found.site
+            if entry.source == source_name(found) or entry.source_volume_id == found.volume_id
+            if self.mode is not StandbyMode.UPDATE or entry.update == self.key.name
+        ]
+
+    def offer(self, use: StandbyUse) -> Offer | None:
+        standby = VolumeStandby(self.context.api.get(object_path(VOLUME_STANDBY, self.key.namespace, use.name)))
+        return next((self._offer(standby, each) for each in standby.status.volumes if each.source == use.source), None)
+
+    def seconds_since_seen(self, expected: str, found: str) -> float:
+        now, last_at = self.context.clock.now(), self.seen_at.get(expected)
+        self.seen_at[found] = now
+        return math.inf if last_at is None else abs((now - last_at).total_seconds())
+
+    def _offer(self, standby: VolumeStandby, entry: StandbyVolume) -> Offer:
+        lease = entry.lease if entry.lease and entry.lease.uid == self.key.uid else None
+        is_as_is = self.mode is StandbyMode.AS_IS
+        content = entry.recovery_point if is_as_is and not lease else entry.content
+        refusal = next(self._refusals(standby, entry), "") if not lease or standby.holds("Accepted") is False else ""
+        return Offer(
+            name=standby.metadata.name,
+            uid=standby.metadata.uid,
+            source=entry.source,
+            volume_id=entry.volume_id or "",
+            size_gib=content.size_gib if content and is_as_is else entry.size_gib,
+            volume_types=(entry.volume_type, entry.requested_type),
+            availability_zones=(entry.availability_zone, entry.requested_zone),
+            base=_base(content) if content else None,
+            lease=entry.sequence if lease else 0,
+            is_released=lease is not None and lease.stage == "Released",
+            refusal=refusal,
+            message=entry.message or standby.condition("Ready").message,
+            warning=_other_run(standby, entry) if is_as_is else "",
+        )
+
+    def _refusals(self, standby: VolumeStandby, entry: StandbyVolume) -> Iterator[str]:
+        if entry.handover:
+            yield f"VolumeRestore {entry.handover.restore} has already taken it"
+        if standby.is_deleting or standby.holds("Accepted") is False:
+            yield standby.condition("Accepted").message or "that object is being deleted"
+        if not is_same_project(standby.status.project, self.project):
+            yield "it is in another project"
+        if entry.refusal and entry.refusal.uid == self.key.uid:
+            yield entry.refusal.message
+        if entry.volume_id is None:
+            yield "it does not exist yet"
+        if self.mode is StandbyMode.UPDATE and entry.update != self.key.name:
+            yield "this update is no longer needed"
+        if entry.lease and entry.lease.mode != StandbyMode.UPDATE:
+            yield f"VolumeRestore {entry.lease.restore} has it; cancel that one to free the volume"
+        if self.mode is StandbyMode.AUTO and entry.state is VolumeState.IN_USE:
+            yield entry.message
+        if (
+            self.mode is StandbyMode.AS_IS
+            and not entry.snapshot_id
+            and entry.state in (VolumeState.IN_USE, VolumeState.MODIFIED)
+        ):
+            yield unverifiable(entry)
+
+
+def unverifiable(entry: StandbyVolume) -> str:
+    return f"volume {entry.volume_id} may have been written by somebody else, and cannot be verified without the bank"
+
+
+def _base(it: Content) -> Base:
+    return Base(BackupId(it.backup_id), it.content_hash, it.size_gib, Transport(it.transport), it.updated_at, it.stamp)
+
+
+def _other_run(standby: VolumeStandby, entry: StandbyVolume) -> str:
+    for other in standby.status.volumes:
+        own, theirs = entry.recovery_point, other.recovery_point
+        if (
+            entry.target
+            and other.target
+            and entry.target.run == other.target.run
+            and own
+            and theirs
+            and own.run != theirs.run
+        ):
+            return f"{other.source} belongs with this volume, but has the backup of {theirs.snapshot_at:%FT%TZ}"
+    return ""
+
+
+@dataclass(frozen=True, slots=True)
+class StandbyBank(ClosedBank):
+    """In place of the bank, for spec.standby AsIs. Its backups are the recovery points of the standbys."""
+
+    context: Context
+    namespace: str
+    bank_name: str
+
+    def find(
+        self, backup_id: BackupId, site: str | None = None, volume_id: VolumeId | None = None
+    ) -> BackupDescription:
+        for each in recovery_points(self.context.api, self.namespace, self.bank_name, backup_id):
+            if site in (None, each.site) and volume_id in (None, each.volume_id):
+                return each
+        raise SourceGone(self._lacks(f"backup {backup_id}"), reason=UNAVAILABLE)
+
+    def select(self, selector: BackupSelector) -> Selection:
+        found = recovery_points(self.context.api, self.namespace, self.bank_name)
+        points = (
+            Point.of(it)
+            for it in found
+            if selector.site in (None, it.site) and selector.volume_id in (None, it.volume_id)
+        )
+        if (point := choose(points, selector).chosen) is None:
+            return NoneChosen(UNAVAILABLE, self._lacks("exactly one matching backup"))
+        return Chosen(point.key.backup_id, point.key.site, point.at, "the recovery point of the standby is used")
+
+    def _lacks(self, what: str) -> str:
+        return (
+            f"spec.standby is AsIs, and the VolumeStandbys of BackupBank {self.bank_name} do not have {what} as a"
+            " recovery point; see their status.volumes"
+        )

@@ -1,0 +1,1 @@
+"""Reconciles VolumeStandbys. restore/standby/ has the side of the VolumeRestores, which write the volumes."""

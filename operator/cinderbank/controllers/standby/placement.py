@@ -1,0 +1,124 @@
+"""Checks transport, volume type, zone and quota before a standby creates any volume."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import replace
+from functools import cache, partial
+
+from cinderbank.api.volume_standby import StandbyVolume
+from cinderbank.controllers.context.ceph import ceph_keys
+from cinderbank.controllers.context.clients import Context
+from cinderbank.controllers.context.clouds import Cloud
+from cinderbank.controllers.runs.devices import KubeDevices
+from cinderbank.controllers.standby.rules import adoptable, made_for
+from cinderbank.controllers.standby.state import Seen
+from cinderbank.errors import CinderbankError, Forbidden, InvalidSpec, Permanent, Unsupported
+from cinderbank.facts import ENCRYPTION_TAG, size_gib
+from cinderbank.kube.pvc.client import KubeClaims
+from cinderbank.ports.bank import BackupDescription, source_of
+from cinderbank.restore.encryption import placed
+from cinderbank.restore.placement import Offered, Placement, Wanted, place
+from cinderbank.restore.pvc.checks import for_cluster
+from cinderbank.restore.standby_state import NEEDS_TRANSPORT
+from cinderbank.restore.steps import RestoreMemory, RestoreObserved, RestoreRequest, Surroundings
+from cinderbank.runs.pvc.interface import from_tags
+from cinderbank.runs.quota import Need, Part, shortage
+from cinderbank.runs.quota_steps import too_small
+from cinderbank.runs.state import Identity, known
+from cinderbank.runs.transport.ceph import ENCRYPTED
+
+
+def with_placements(entries: Sequence[StandbyVolume], seen: Seen, context: Context, cloud: Cloud) -> Seen:
+    """Adds `placements`. The quota must have room for all missing volumes, and for one snapshot of every volume."""
+    missing = [each for each in entries if not each.volume_id and seen.is_due(each) and not made_for(each, seen)]
+    if not missing:
+        return seen
+    found: dict[str, Placement | CinderbankError] = {}
+    try:
+        placer, quota = _Placer(seen, context, cloud), cloud.cinder.quota_left()
+    except CinderbankError as error:
+        return replace(seen, placements={each.source: error for each in missing})
+    new: dict[str, Need] = {}
+    for each in missing:
+        backup = known(seen.survey).newest[each.source]
+        try:
+            found[each.source] = placement = placer.place(backup, is_claim="/" in each.source)
+            if not adoptable(each, seen):
+                new[each.source] = Need(size_gib(backup.size_bytes), placement.volume_type or "")
+        except CinderbankError as error:
+            found[each.source] = error
+    bare = [
+        Need(it.size_gib, it.volume_type, volume=Part.NONE)
+        for it in seen.owned.values()
+        if not seen.snapshots_of(it.id)
+    ]
+    if short := shortage(quota, [*new.values(), *bare]):
+        found |= dict.fromkeys(new, too_small(short, "a standby needs a volume and a snapshot for each source"))
+    return replace(seen, placements=found)
+
+
+class _Placer:
+    """Places a volume as a restore with the same fields would."""
+
+    def __init__(self, seen: Seen, context: Context, cloud: Cloud) -> None:
+        self._seen, self._context, self._cloud = seen, context, cloud
+        self._offered = Offered(cloud.cinder.volume_types(), cloud.cinder.availability_zones())
+        self._around, self._no_transport = cache(self._read_surroundings), cache(self._why_no_transport)
+
+    def place(self, backup: BackupDescription, *, is_claim: bool) -> Placement:
+        spec, key, is_encrypted = self._seen.spec, self._seen.key, ENCRYPTION_TAG in backup.tags
+        if backup.encryption is not None:
+            message = "its backup is the ciphertext of an encrypted volume; back it up with the Device transport"
+            raise Unsupported(message, reason=NEEDS_TRANSPORT)
+        wanted = Wanted(
+            spec.volume_type, spec.availability_zone, spec.mappings.volume_type, spec.mappings.availability_zone
+        )
+        try:
+            placement = place(wanted, source_of(backup), self._offered)
+            placement = placed(placement, backup, 0) if is_encrypted else placement
+        except InvalidSpec as error:
+            message = error.message.replace("spec.target.", "spec.").removesuffix(" in a new VolumeRestore")
+            raise InvalidSpec(message, reason=error.reason) from error
+        if is_claim:
+            name = claim.storage_class if (claim := from_tags(backup.tags)) else ""
+            around = self._around((spec.mappings.storage_class or {}).get(name, name))
+            record = (
+                Identity(key.namespace, key.name, key.uid, 0),
+                RestoreRequest(backup.backup_id, ""),
+                RestoreMemory(),
+            )
+            placement = for_cluster(
+                RestoreObserved(*record, self._seen.now, offered=self._offered, around=around), placement
+            )
+        if why := self._no_transport(placement.availability_zone, is_encrypted):
+            message = f"a standby needs the Ceph or the Device transport, because Glance cannot update a volume. {why}"
+            raise Unsupported(message, reason=NEEDS_TRANSPORT)
+        return placement
+
+    def _read_surroundings(self, class_name: str) -> Surroundings:
+        context, zones, found = self._context, self._offered.availability_zones, Surroundings()
+        claims = KubeClaims(
+            context.api, self._seen.key.namespace, None, cross_az_attach=context.devices.cross_az_attach
+        )
+        with suppress(Forbidden):  # these rights are optional
+            if zones and claims.zones_matter():
+                found = replace(found, node_zones=frozenset(filter(claims.has_nodes_in, zones)))
+            found = replace(found, storage_class=claims.find_class(class_name) if class_name else None)
+        return found
+
+    def _why_no_transport(self, zone: str | None, is_encrypted: bool) -> str:
+        context, key, credentials = self._context, self._seen.key, self._seen.spec.cloud_credentials_ref
+        no_ceph, nodes = ENCRYPTED, credentials.nodes_cloud_name
+        try:
+            if not is_encrypted and ceph_keys(context.ceph_clusters, key.namespace, self._cloud, writes=True):
+                return ""
+        except Permanent as error:
+            no_ceph = error.message
+        open_nodes = partial(context.clouds.open, key.namespace, credentials.secret_name, nodes) if nodes else None
+        try:
+            KubeDevices(context, key, self._cloud, open_nodes).check(zone)
+        except Permanent as error:
+            return f"Ceph: {no_ceph}. Device: {error.message}"
+        return ""

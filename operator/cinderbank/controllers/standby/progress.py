@@ -1,0 +1,168 @@
+"""Records what has happened to the volumes of a standby, and advances the volumes of a run together. Pure functions.
+
+target N ─► each volume: snapshot, update ─► all have N: one status write moves their recovery points ─► snapshots go
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
+
+from cinderbank.api.recovery_point import MAX_NAME, shown_text
+from cinderbank.api.volume_standby import Content, Handover, Lease, StandbyBackup, StandbyVolume
+from cinderbank.controllers.standby.borrowers import Borrower
+from cinderbank.controllers.standby.runs import run_name
+from cinderbank.controllers.standby.state import Seen, changed, failed, is_same, without_volume
+from cinderbank.controllers.standby.survey import Survey
+from cinderbank.facts import VolumeFacts
+from cinderbank.restore.standby_state import NEEDS_TRANSPORT, StandbyMode, StandbyStage
+from cinderbank.runs.intents import RESTORE_TAG
+
+UNSUPPORTED_SECONDS = 3600.0
+"""Before another volume is created where one could not be used."""
+_UNSUITABLE = (NEEDS_TRANSPORT, "VolumeNotEncrypted", "EncryptionDiffers")
+
+
+def with_facts(entry: StandbyVolume, seen: Seen) -> StandbyVolume:
+    """The entry with the state of its volume, its snapshot and its restores."""
+    entry = changed(entry, obsolete_volume_ids=tuple(each for each in entry.obsolete_volume_ids if each in seen.owned))
+    if entry.handover is not None:
+        return entry if entry.handover.volume_id in seen.volumes else without_volume(entry)
+    found, volume, lease = seen.volumes.get(entry.volume_id or ""), seen.volume(entry), entry.lease
+    if found is not None and volume is None and RESTORE_TAG in found.metadata:
+        name, is_as_is = (lease.restore, lease.mode == StandbyMode.AS_IS) if lease else ("", False)
+        handover = Handover(restore=name, volume_id=found.id, asIs=is_as_is)
+        return changed(without_volume(entry), handover=handover, recovery_point=entry.recovery_point, failure=None)
+    entry = _with_update(_with_lease(entry, lease, seen) if lease else entry, seen)
+    if volume is None or entry.volume_id is None:
+        # The holder of a lease may have moved the volume into the project of the nodes.
+        return entry if entry.lease or entry.volume_id is None else without_volume(entry)
+    if not entry.lease and not any(each.id == entry.snapshot_id for each in seen.snapshots):
+        entry = changed(entry, snapshot_id=None)
+    return with_volume(entry, volume)
+
+
+def with_volume(entry: StandbyVolume, volume: VolumeFacts) -> StandbyVolume:
+    placed = {"volume_type": volume.volume_type, "availability_zone": volume.availability_zone}
+    return changed(entry, volume_id=volume.id, size_gib=volume.size_gib, **placed)
+
+
+def _with_lease(entry: StandbyVolume, lease: Lease, seen: Seen) -> StandbyVolume:
+    holder, volume = seen.holder(entry), seen.volume(entry)
+    has_begun = holder is not None and holder.lease == entry.sequence
+    if holder and volume and has_begun and (lease.stage, holder.stage) == ("Writing", StandbyStage.WRITTEN):
+        lease = changed(lease, stage="Written")
+        entry = changed(entry, lease=lease, content=_written(entry, holder, volume), is_blank=False)
+        if holder.foreign_bytes and is_same(entry.recovery_point, entry.content):
+            entry = changed(entry, snapshot_id=None)  # it may have the foreign data
+    if holder is not None and not holder.has_returned:
+        return entry
+    has_not_written = (
+        holder is not None and holder.stage is StandbyStage.RETURNED and not (has_begun and holder.has_started)
+    )
+    is_known = has_not_written or (entry.content is not None and entry.content.backup_id == lease.backup_id)
+    return changed(entry, lease=None, content=entry.content if is_known else None)
+
+
+def _written(entry: StandbyVolume, holder: Borrower, volume: VolumeFacts) -> Content:
+    known = (each for each in (entry.content, entry.recovery_point, entry.target) if each)
+    before = next((each for each in known if each.backup_id == holder.backup_id), None)
+    values = {
+        "backup_id": holder.backup_id,
+        "snapshot_at": holder.snapshot_at,
+        "content_hash": holder.content_hash,
+        "updated_at": holder.updated_at,
+        **(
+            {"stamp": holder.stamp, "transport": holder.transport, "size_gib": volume.size_gib}
+            if holder.has_started
+            else {}
+        ),
+        **({"restore": holder.key.name} if holder.mode is StandbyMode.UPDATE else {}),
+    }
+    return Content.read((before.model_dump() if before else {}) | values, f"status of VolumeRestore {holder.key.name}")
+
+
+def _with_update(entry: StandbyVolume, seen: Seen) -> StandbyVolume:
+    update = seen.updates.get(entry.update or "")
+    if update is None or not update.outcome or entry.lease:
+        return entry
+    entry = changed(entry, update=None)
+    if (problem := update.problem) is not None:
+        if entry.is_blank and problem.reason in _UNSUITABLE:
+            entry = without_volume(entry, deletes=True)
+            return failed(entry, problem.reason, problem.message, seen.now, UNSUPPORTED_SECONDS)
+        return failed(entry, problem.reason, problem.message, seen.now)
+    if seen.is_verified(entry):
+        return changed(entry, failure=None, failures=0)
+    message = f"Cinder's record does not prove that only the update has attached volume {entry.volume_id}"
+    return failed(entry, "StandbyModified", f"{message}, so it is compared again", seen.now)
+
+
+def by_run(entries: Iterable[StandbyVolume]) -> list[list[StandbyVolume]]:
+    runs = defaultdict(list)
+    for each in entries:
+        runs[each.target.run if each.target else each.source].append(each)
+    return [*runs.values()]
+
+
+def frozen(entries: Sequence[StandbyVolume], seen: Seen) -> set[str]:
+    """The sources that stay at their recovery point, because a volume of their run is taken as it is."""
+
+    def is_as_is(entry: StandbyVolume) -> bool:
+        taker = seen.taker(entry)
+        return entry.handover.is_as_is if entry.handover else taker is not None and taker.mode is StandbyMode.AS_IS
+
+    return {each.source for run in by_run(entries) if any(map(is_as_is, run)) for each in run}
+
+
+def with_recovery_points(entries: Sequence[StandbyVolume], seen: Seen) -> list[StandbyVolume]:
+    """Makes the content the recovery point wherever that keeps a run consistent."""
+    staying, moving = frozen(entries, seen), set[str]()
+    for run in by_run(each for each in entries if each.source not in staying and not each.handover):
+        # A volume that cannot be created must not stop the others.
+        members = [each for each in run if each.volume_id or not each.failure]
+        taken = [each for each in members if is_written_for_handover(each) and seen.is_verified(each)]
+        others = [each for each in members if each.recovery_point and each not in taken]
+        if all(seen.is_verified(each) and is_same(each.content, each.target) for each in members):
+            moving |= {each.source for each in members}
+        elif not others or (seen.is_survey_new and not any(each.lease or seen.taker(each) for each in others)):
+            moving |= {each.source for each in taken}  # the bank can still bring the others to the same run
+    return [
+        changed(each, recovery_point=each.content, snapshot_id=None)
+        if each.source in moving and not is_same(each.content, each.recovery_point)
+        else changed(each, recovery_point=each.content)
+        if seen.is_at_recovery_point(each)
+        else each
+        for each in entries
+    ]
+
+
+def is_written_for_handover(entry: StandbyVolume) -> bool:
+    return entry.lease is not None and entry.lease.stage != "Writing"
+
+
+def with_targets(entries: Sequence[StandbyVolume], seen: Seen, survey: Survey) -> list[StandbyVolume]:
+    """Adds the new sources. A run gets a new target only between updates, so that frequent backups cannot starve it."""
+    known = {
+        each.source: each
+        for each in entries
+        if each.volume_id or each.handover or each.obsolete_volume_ids or each.source in survey.newest
+    }
+    for source, backup in survey.newest.items():
+        names = {"source_volume_id": backup.volume_id, "name": shown_text(backup.volume_name, MAX_NAME)}
+        known[source] = changed(known.get(source) or StandbyVolume(source=source), **names)
+    busy = frozen(entries, seen) | {each.source for each in entries if each.update or each.lease}
+    waiting = {run_name(backup) for source, backup in survey.targets.items() if source in busy}
+    for source, backup in survey.targets.items():
+        entry, taken_at = known[source], backup.snapshot_at.replace(microsecond=0)
+        point = entry.recovery_point
+        # If the bank has lost its newest backups, the standby may have the only copy of their data.
+        is_ahead = (
+            point is not None
+            and point.snapshot_at > taken_at
+            and (entry.snapshot_id or seen.is_at_recovery_point(entry))
+        )
+        target = StandbyBackup(backup_id=backup.backup_id, snapshotTime=taken_at, run=run_name(backup))
+        if target.run not in waiting and not is_ahead and target != entry.target:
+            known[source] = changed(entry, target=target, failure=None if entry.volume_id else entry.failure)
+    return sorted(known.values(), key=lambda each: each.source)

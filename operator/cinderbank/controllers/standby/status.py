@@ -1,0 +1,165 @@
+"""Computes what the status of a VolumeStandby shows: the state of each volume, and the conditions. Pure functions."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from datetime import datetime
+
+from cinderbank.api.volume_standby import StandbySelector, StandbyVolume, VolumeState
+from cinderbank.controllers.standby.progress import is_written_for_handover
+from cinderbank.controllers.standby.runs import selects
+from cinderbank.controllers.standby.state import Seen, changed, is_same
+from cinderbank.errors import CinderbankError, format_names
+from cinderbank.facts import Condition
+from cinderbank.model import clipped, kubernetes_time, parse_duration
+from cinderbank.restore.standby_state import StandbyMode
+from cinderbank.runs.conditions import blocked, ready, reconciling, stalled
+from cinderbank.runs.transport.device import ATTACHED
+
+MODIFIED = "StandbyModified"
+_STALLED = (VolumeState.USED_UP, VolumeState.FAILED, VolumeState.IN_USE)
+_State = tuple[VolumeState, str, str]
+"""With the reason of Ready, and a message."""
+
+
+def _state(entry: StandbyVolume, seen: Seen) -> _State:
+    if entry.handover is not None:
+        taken = f"VolumeRestore {entry.handover.restore} has taken volume {entry.handover.volume_id}"
+        return (
+            VolumeState.USED_UP,
+            "UsedUp",
+            f"{taken}. For a new standby volume, delete that one or recreate this object",
+        )
+    if seen.taker(entry) or (entry.lease and entry.lease.mode != StandbyMode.UPDATE):
+        return VolumeState.HANDING_OVER, "HandingOver", _handover(entry, seen)
+    if problem := next(_problems(entry, seen), None):
+        return problem
+    if entry.recovery_point is None:
+        waits = seen.is_verified(entry) and is_same(entry.content, entry.target)
+        return (
+            VolumeState.FILLING,
+            "Filling",
+            "waiting for the rest of its run" if waits else "the volume is being filled",
+        )
+    if not seen.can_fail_over(entry) and not seen.is_verified(entry):
+        return VolumeState.MODIFIED, MODIFIED, _modified(entry)
+    if entry.target and not (is_same(entry.recovery_point, entry.target) and seen.can_fail_over(entry)):
+        return VolumeState.UPDATING, "Updating", f"its run is being updated to backup {entry.target.backup_id}"
+    return VolumeState.CURRENT, "", ""
+
+
+def _modified(entry: StandbyVolume) -> str:
+    return f"somebody else may have written to volume {entry.volume_id}, so it is compared with the backup and repaired"
+
+
+def _handover(entry: StandbyVolume, seen: Seen) -> str:
+    if entry.lease and entry.lease.mode == StandbyMode.UPDATE:
+        return f"its update, VolumeRestore {entry.lease.restore}, has to end first"
+    if is_written_for_handover(entry) and not is_same(entry.content, entry.recovery_point):
+        return (
+            "the other volumes of its run are not written yet. If the bank is lost, cancel the restores, and repeat them"
+            " with --standby as-is"
+        )
+    snapshots = [f"snapshot {each.id} is {each.status}" for each in seen.snapshots_of(entry.volume_id)]
+    return "; ".join(
+        ["the volume is being handed over", *snapshots[:1], *([entry.failure.message] if entry.failure else [])]
+    )
+
+
+def _problems(entry: StandbyVolume, seen: Seen) -> Iterator[_State]:
+    volume, update = None if entry.lease else seen.volume(entry), seen.updates.get(entry.update or "")
+    if volume and volume.status in ATTACHED:
+        yield (
+            VolumeState.IN_USE,
+            "StandbyInUse",
+            f"volume {volume.id} is {volume.status}; detach it, and it is repaired",
+        )
+    if volume and volume.status != "available":
+        message = f"volume {volume.id} is {volume.status}; if that lasts, delete it, and a new one is filled"
+        yield VolumeState.FAILED, "VolumeFailed", message
+    if failure := (update and update.problem) or entry.failure:
+        yield (
+            VolumeState.MODIFIED if failure.reason == MODIFIED else VolumeState.FAILED,
+            failure.reason,
+            failure.message,
+        )
+    if seen.survey and entry.source not in seen.survey.newest:
+        message = "the bank has no backup of it any more; if that is intended, add it to spec.selector.exclude"
+        yield VolumeState.FAILED, "BackupNotFound", message
+    if entry.target is None:
+        yield VolumeState.FILLING, "NoCommonRun", "waiting for a run that has a backup of every volume of its set"
+    if volume and entry.content and not seen.is_verified(entry):
+        yield VolumeState.MODIFIED, MODIFIED, _modified(entry)
+
+
+def with_state(entry: StandbyVolume, seen: Seen) -> StandbyVolume:
+    state, _, message = _state(entry, seen)
+    return changed(entry, state=state, message=clipped(message, 1024))
+
+
+def oldest_snapshot_at(entries: Sequence[StandbyVolume]) -> datetime | None:
+    return min((it.recovery_point.snapshot_at for it in entries if it.recovery_point and not it.handover), default=None)
+
+
+def conditions(
+    entries: Sequence[StandbyVolume], seen: Seen, bank_error: CinderbankError | None, left: Sequence[str]
+) -> list[Condition]:
+    """`left` names what has yet to be deleted."""
+    found = next(_obstacles(entries, seen, bank_error, left), None)
+    behind = [each.source for each in entries if each.state is not VolumeState.CURRENT]
+    if found:
+        synced = Condition("Synced", "False", found[0].reason, found[0].message)
+    elif behind or left:
+        synced = Condition("Synced", "False", "Updating", f"in progress: {format_names([*behind, *left])}")
+    else:
+        synced = Condition("Synced", "True", "Synced", "every volume has the newest complete run")
+    clean = ("False", "CleaningUp", f"remaining: {format_names(left)}") if left else ("True", "CleanedUp", "")
+    kstatus = found or ready("StandbyReady", f"{len(entries)} of {len(entries)} volumes are ready for a failover")
+    return [*kstatus, synced, Condition("CleanedUp", *clean), Condition("Accepted", "True", "Accepted", "")]
+
+
+def _obstacles(
+    entries: Sequence[StandbyVolume], seen: Seen, bank_error: CinderbankError | None, left: Sequence[str]
+) -> Iterator[tuple[Condition, ...]]:
+    """Why the standby is not Ready, the most important first."""
+    if seen.is_deleting:
+        yield reconciling("Deleting", f"waiting for {format_names([*left, *(each.source for each in entries)])}")
+    usable = sum(map(seen.can_fail_over, entries))
+    if bank_error and not (entries and all(each.handover for each in entries)):
+        hint = (
+            f". If the bank is lost, `cinderbank restore --standby as-is` can take {usable} volumes" if usable else ""
+        )
+        yield blocked(type(bank_error)(bank_error.message + hint, reason=bank_error.reason))
+    unready = [
+        it
+        for it in entries
+        if it.state not in (VolumeState.CURRENT, VolumeState.UPDATING) or not seen.can_fail_over(it)
+    ]
+    for entry in sorted(unready, key=lambda each: each.state not in _STALLED):
+        state, reason, message = _state(entry, seen)
+        more = f" ({len(unready)} of {len(entries)} volumes are not ready)" if len(unready) > 1 else ""
+        label = entry.source if "/" in entry.source else entry.name or entry.source
+        yield (stalled if state in _STALLED else reconciling)(reason or "Updating", f"{label}: {message}{more}")
+    if seen.survey and seen.survey.unreadable:
+        yield stalled(seen.survey.unreadable.reason, seen.survey.unreadable.message)
+    if (missing := _unmatched(entries, seen)) or not entries:
+        what = format_names(missing) or "any volume that spec.selector selects"
+        yield stalled(
+            "NoBackupFits", f"site {seen.spec.site} has no readable backup of {what}; see `cinderbank get points`"
+        )
+    oldest, limit = oldest_snapshot_at(entries), seen.spec.max_lag
+    if oldest and limit and seen.now - oldest > parse_duration(limit, "spec.maxLag"):
+        message = f"the oldest recovery point, of {kubernetes_time(oldest)}, is older than spec.maxLag ({limit})"
+        yield stalled("StandbyLagging", f"{message}; check the backups at site {seen.spec.site}")
+
+
+def _unmatched(entries: Sequence[StandbyVolume], seen: Seen) -> list[str]:
+    selector = seen.spec.selector
+    return [
+        name
+        for field in ("volumes", "pvcs", "namespaces")
+        for name in getattr(selector, field)
+        for one in [changed(StandbySelector(), **{field: (name,)})]
+        if name not in selector.exclude
+        if not any(selects(one, seen.key.namespace, it.source, it.source_volume_id, it.name) for it in entries)
+    ]

@@ -1,0 +1,49 @@
+"""Watches VolumeStandbys.
+
+kopf does not run this watch, because a 403 ends all of its own, and a Role of an earlier release lacks this kind.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable
+
+from cinderbank.errors import CinderbankError
+from cinderbank.kube.client import KubeApi
+from cinderbank.kube.list_watch import ListWatch
+from cinderbank.kube.objects import VOLUME_STANDBY, Raw
+from cinderbank.kube.paths import collection_path
+from cinderbank.kube.pvc.watch import AGAIN_SECONDS, FAILED_SECONDS, WATCH_SECONDS
+
+log = logging.getLogger(__name__)
+
+
+class StandbyWatch(ListWatch):
+    """Of one namespace, or with None of all. It may miss a deletion, which the next tick of the object finds."""
+
+    def __init__(self, api: KubeApi, namespace: str | None, on_event: Callable[[bool, Raw], None]) -> None:
+        super().__init__(api, collection_path(VOLUME_STANDBY, namespace), WATCH_SECONDS)
+        self._on_event = on_event
+        self._is_refused = False
+
+    def _list(self) -> str:
+        for page in self._api.pages(self._path):
+            for raw in page.get("items") or ():
+                self._on_event(False, raw)
+        self._is_refused = False
+        return str(page["metadata"]["resourceVersion"])
+
+    def _on_change(self, change: str, raw: Raw) -> None:
+        if change != "BOOKMARK":
+            self._on_event(change == "DELETED", raw)
+
+    def _on_end(self, error: Exception | None) -> float:
+        if error is None:
+            return AGAIN_SECONDS
+        self._version = None
+        if not isinstance(error, CinderbankError):
+            log.error("restarting the watch of VolumeStandbys", exc_info=error)
+        elif error.status_code in (403, 404) and not self._is_refused:
+            self._is_refused = True
+            log.warning("VolumeStandbys are not served until their CRD and RBAC rules are applied: %s", error.message)
+        return FAILED_SECONDS

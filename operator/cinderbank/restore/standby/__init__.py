@@ -1,0 +1,1 @@
+"""A restore that updates or takes the volume of a VolumeStandby. controllers/standby/ is the other side."""

@@ -1,0 +1,73 @@
+"""Observes the leased volume, and tells our own changes of its record in Cinder from those of others.
+
+Cinder's `updated_at` changes with every attachment, but does not say whose it was. A change counts as ours only if this
+restore has caused one, was watching at that time, and has seen no second attachment.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from cinderbank.facts import TransferSucceeded, VolumeFacts
+from cinderbank.restore.standby.steps import OWN_CHANGES
+from cinderbank.restore.standby_state import LEASE_TAG, OWNER_TAG, StandbyMode, Standbys, StandbyStage, StandbyUse
+from cinderbank.restore.steps import RestoreContext, RestoreMemory, RestoreObserved
+from cinderbank.runs import intents
+from cinderbank.runs.state import Transport, known
+from cinderbank.runs.steps import TickContext
+from cinderbank.runs.transport.device import with_device
+
+LONGEST_GAP_SECONDS = 20.0
+"""Between two observations. They are one to five seconds apart unless the operator or the cloud is overloaded."""
+
+
+def _standbys(context: TickContext) -> Standbys | None:
+    return context.standbys if isinstance(context, RestoreContext) else None
+
+
+def with_offers(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
+    """For the plan."""
+    request, standbys = seen.request, _standbys(context)
+    if standbys is None or request.standby is StandbyMode.NEVER or request.drill or request.salvage:
+        return seen
+    return replace(seen, offers=standbys.offers(known(seen.found)))
+
+
+def with_offer(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
+    """MUST come before the volume is read: it is tagged before the lease is granted."""
+    offer = known(_standbys(context)).offer(known(seen.memory.standby))
+    return replace(seen, offers=[offer] if offer else [])
+
+
+def with_leased_volume(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
+    """The volume is kept apart from `volumes`, which a clean-up deletes."""
+    tag, memory = (LEASE_TAG, seen.identity.uid), seen.memory
+    found = with_device(replace(seen, volumes=context.cinder.volumes_tagged(*tag)), context, *tag)
+    offered = {(each.volume_id, each.uid) for each in seen.offers if each.lease}
+    volumes = [
+        each
+        for each in found.volumes
+        if (each.id, each.metadata.get(OWNER_TAG)) in offered
+        or (not offered and intents.is_for(memory, intents.VOLUME, each.id))
+    ]
+    seen, use = replace(found, volumes=seen.volumes, leased=next(iter(volumes), None)), known(memory.standby)
+    if (volume := seen.leased) is None:
+        return seen
+    gap_seconds = known(_standbys(context)).seconds_since_seen(use.updated_at, volume.updated_at)
+    if use.stage is not StandbyStage.LEASED:
+        return seen
+    if memory.required_encryption and not seen.is_ending:
+        seen = replace(seen, encryptions={volume.id: context.cinder.volume_encryption(volume.id)})
+    if use.has_started and isinstance(seen.transfer, TransferSucceeded):
+        use = replace(use, result=seen.transfer.update)
+    return replace(seen, memory=replace(seen.memory, standby=_watched(use, memory, volume, gap_seconds)))
+
+
+def _watched(use: StandbyUse, memory: RestoreMemory, volume: VolumeFacts, gap_seconds: float) -> StandbyUse:
+    attaches = use.has_started and memory.transport is Transport.DEVICE
+    if attaches and not use.attachment_id:
+        use = replace(use, attachment_id=next(iter(volume.attachment_ids), ""))
+    is_ours = gap_seconds <= LONGEST_GAP_SECONDS and (attaches or any(intents.find(memory, it) for it in OWN_CHANGES))
+    if set(volume.attachment_ids) - {use.attachment_id} or (volume.updated_at != use.updated_at and not is_ours):
+        use = replace(use, has_base=False, is_untouched=False)
+    return replace(use, updated_at=volume.updated_at)

@@ -1,0 +1,81 @@
+"""Decides whether a restore uses a standby volume, when its backup is pinned."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from cinderbank.errors import ResourceFailed
+from cinderbank.facts import Warned
+from cinderbank.restore.placement import Placement
+from cinderbank.restore.standby_state import UNAVAILABLE, Offer, StandbyMode, StandbyUse
+from cinderbank.restore.steps import RestoreObserved
+from cinderbank.runs.state import Transport, TransportChoice, known
+
+NOT_USED = "StandbyNotUsed"
+_DIRECT = (Transport.CEPH, Transport.DEVICE)
+
+
+def choose_offer(o: RestoreObserved, choice: TransportChoice, placement: Placement) -> tuple[Offer | None, Placement]:
+    """The standby volume to use, and the placement with a warning about it. Raises if the restore needs one, and none
+    fits."""
+    misfits = [(each, each.refusal or _misfit(o, each, choice, placement)) for each in o.offers]
+    offer = next((each for each, why in misfits if not why), None)
+    if offer is not None:
+        warned = Warned("BackupsOfDifferentRuns", offer.warning)
+    else:
+        warned = Warned(NOT_USED, "; ".join(not_used(each.name, why) for each, why in misfits[:3]))
+        if o.request.needs_standby:
+            none = f"spec.standby is {o.request.standby}, but no VolumeStandby of this project has the volume"
+            raise ResourceFailed(warned.message or none, reason=UNAVAILABLE)
+    return offer, replace(placement, warnings=(*placement.warnings, warned)) if warned.message else placement
+
+
+def not_used(name: str, why: str) -> str:
+    return f"the volume of VolumeStandby {name} is not used: {why}"
+
+
+def _misfit(o: RestoreObserved, offer: Offer, choice: TransportChoice, placement: Placement) -> str:
+    if o.request.standby is StandbyMode.UPDATE:
+        return ""
+    for what, wanted, has in (
+        ("volume type", placement.volume_type, offer.volume_types),
+        ("availability zone", placement.availability_zone, offer.availability_zones),
+    ):
+        if wanted not in has:
+            return f"its {what} is {has[0]}, and this restore needs {wanted or 'the default one'}"
+    if (o.request.size_gib or offer.size_gib) < offer.size_gib:
+        return f"it has {offer.size_gib} GiB, which is more than spec.target.sizeGiB"
+    if transport_for(o, offer, choice).transport not in _DIRECT:
+        return "this restore goes through Glance, which cannot write to an existing volume"
+    return ""
+
+
+def transport_for(o: RestoreObserved, offer: Offer, choice: TransportChoice) -> TransportChoice:
+    """A volume that was written as a device may not be in Ceph, and has no stamp."""
+    last = offer.base.transport if offer.base else None
+    if last and (
+        o.request.standby is StandbyMode.AS_IS or (last, o.request.transport) == (Transport.DEVICE, Transport.AUTO)
+    ):
+        return TransportChoice(last, "Standby", f"the standby volume was written with the {last} transport")
+    return choice
+
+
+def has_backup(o: RestoreObserved, offer: Offer) -> bool:
+    """True if no data has to be fetched, unless the volume turns out to be modified."""
+    return o.request.standby is StandbyMode.AS_IS or (offer.base is not None and offer.base.backup_id == o.backup_id)
+
+
+def bytes_to_move(o: RestoreObserved, offer: Offer, all_bytes: int) -> int:
+    """An upper limit."""
+    found = known(o.found)
+    if has_backup(o, offer):
+        return 0
+    is_next = offer.base is not None and offer.base.backup_id == found.base_id
+    return max(0, min(all_bytes, found.size_bytes - found.reused_bytes)) if is_next else all_bytes
+
+
+def use_of(o: RestoreObserved, offer: Offer) -> StandbyUse:
+    use, found = StandbyUse(offer.name, offer.source), known(o.found)
+    return (
+        replace(use, tags=found.tags, backup_name=found.backup_name) if o.request.standby is StandbyMode.UPDATE else use
+    )

@@ -1,0 +1,134 @@
+"""The steps of a restore that holds, or waits for, the lease of a standby volume."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from datetime import datetime
+from typing import Any
+
+from cinderbank.facts import Device, VolumeFacts, Warned
+from cinderbank.ports.ceph import RbdVolume
+from cinderbank.ports.jobs import UpdateTransfer
+from cinderbank.restore.placement import MOST_WARNINGS
+from cinderbank.restore.standby_state import Offer, StandbyMode, StandbyStage, StandbyUse
+from cinderbank.restore.steps import RestoreMemory, RestoreObserved
+from cinderbank.runs import intents
+from cinderbank.runs.retry import NO_TRANSFER_SLOT
+from cinderbank.runs.state import Intent, known
+from cinderbank.runs.steps import Effect, Step, TickContext
+
+EXTEND = "extend"
+OWN_CHANGES = (EXTEND, intents.MOVE)
+"""The steps besides an attachment that change Cinder's record of the volume."""
+
+
+def _with(memory: RestoreMemory, **changes: Any) -> RestoreMemory:
+    return replace(memory, standby=replace(known(memory.standby), **changes))
+
+
+def _without_volume(memory: RestoreMemory) -> RestoreMemory:
+    for step in (intents.VOLUME, intents.WRITTEN, intents.TRANSFER, *OWN_CHANGES):
+        memory = intents.drop(memory, step)
+    return memory
+
+
+@dataclass(frozen=True, slots=True)
+class BeginLease(Step):
+    offer: Offer
+    volume: VolumeFacts
+
+    def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
+        old, base, updated_at = known(memory.standby), self.offer.base, self.volume.updated_at
+        is_untouched = base is not None and bool(updated_at) and base.updated_at == updated_at
+        use = StandbyUse(
+            old.name, old.source, StandbyStage.LEASED, old.tags, old.backup_name, self.offer.lease, updated_at
+        )
+        # With this intent the restore keeps its turn, reserves no quota, and is given up if it makes no progress.
+        memory = intents.put(_without_volume(memory), Intent(intents.VOLUME, o.now, 1, self.volume.id, seen=True))
+        return replace(memory, standby=replace(use, has_base=is_untouched, is_untouched=is_untouched))
+
+
+@dataclass(frozen=True, slots=True)
+class ExtendVolume(Effect):
+    intent = EXTEND
+    durable = True
+
+    volume: VolumeFacts
+    size_gib: int
+
+    def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
+        context.cinder.extend_volume(self.volume.id, self.size_gib)
+        return intents.answered(memory, self.intent, self.volume.id)
+
+
+@dataclass(frozen=True, slots=True)
+class StartUpdate(Effect):
+    intent = intents.TRANSFER
+    durable = True
+
+    target: Device | RbdVolume
+    offer: Offer
+
+    def begun(self, memory: Any, now: datetime) -> Any:
+        use, error = memory.standby, memory.current_error
+        # An interrupted job may have repaired the chunks that showed a foreign write, and not the others.
+        is_repeat = use.has_started and not (error and error.reason == NO_TRANSFER_SLOT)
+        memory = _with(
+            memory, has_started=True, has_base=use.has_base and not is_repeat, is_untouched=True, attachment_id=""
+        )
+        memory = Effect.begun(self, intents.drop(memory, EXTEND), now)
+        return intents.answered(memory, self.intent, self.target.volume_id)
+
+    def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
+        base = self.offer.base
+        context.transfers.start(
+            UpdateTransfer(
+                site=known(memory.site),
+                backup_id=known(memory.backup_id),
+                target=self.target,
+                sequence=int(o.now.timestamp() * 1000),
+                base_id=base.backup_id if base else None,
+                base_hash=base.content_hash if base else "",
+                stamp=base.stamp if base else "",
+                is_untouched=known(memory.standby).has_base,
+                sample=self.offer.lease if o.request.standby is StandbyMode.UPDATE else None,
+            )
+        )
+        return memory
+
+
+@dataclass(frozen=True, slots=True)
+class ReportWritten(Step):
+    """Tell the VolumeStandby that the volume has the backup, and that no job or attachment is left."""
+
+    volume: VolumeFacts
+
+    def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
+        memory = intents.put(memory, Intent(intents.WRITTEN, o.now, 1, self.volume.id, seen=True))
+        return replace(_with(memory, stage=StandbyStage.WRITTEN), target_gib=self.volume.size_gib)
+
+
+@dataclass(frozen=True, slots=True)
+class CompleteHandover(Effect):
+    """Continue as if the restore had created the volume."""
+
+    volume: VolumeFacts
+    description: str
+
+    def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
+        context.cinder.set_description(self.volume.id, self.description)
+        return _with(memory, stage=StandbyStage.TAKEN)
+
+
+@dataclass(frozen=True, slots=True)
+class ReturnLease(Step):
+    """Tell the VolumeStandby that this restore will not touch its volume again."""
+
+    warning: Warned | None = None
+
+    def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
+        placement = known(memory.placement)
+        if self.warning is not None:
+            context.records.event(self.warning.reason, self.warning.message, warning=True)
+            placement = replace(placement, warnings=(*placement.warnings[: MOST_WARNINGS - 1], self.warning))
+        return replace(_with(_without_volume(memory), stage=StandbyStage.RETURNED), placement=placement)

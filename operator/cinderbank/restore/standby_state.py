@@ -1,0 +1,111 @@
+"""What a restore asks for, remembers and sees when it uses the volume of a VolumeStandby."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from enum import StrEnum
+from typing import Protocol
+
+from cinderbank import lineage
+from cinderbank.facts import BackupId, Updated
+from cinderbank.ports.bank import BackupDescription
+from cinderbank.runs.intents import STANDBY_TAG
+from cinderbank.runs.state import Transport
+
+OWNER_TAG = f"{STANDBY_TAG}-owner"
+"""Volume metadata: the uid of the VolumeStandby."""
+LEASE_TAG = f"{STANDBY_TAG}-lease"
+"""Volume metadata: the uid of the only VolumeRestore that may write the volume."""
+NEEDS_TRANSPORT = "StandbyNeedsTransport"
+UNAVAILABLE = "StandbyUnavailable"
+
+
+class StandbyMode(StrEnum):
+    AUTO = "Auto"
+    NEVER = "Never"
+    AS_IS = "AsIs"
+    UPDATE = "Update"
+
+
+class StandbyStage(StrEnum):
+    WAITING = "Waiting"
+    LEASED = "Leased"
+    WRITTEN = "Written"
+    TAKEN = "Taken"
+    RETURNED = "Returned"
+
+
+@dataclass(frozen=True, slots=True)
+class StandbyUse:
+    """`status.standby` of a VolumeRestore, which describes the fields."""
+
+    name: str
+    source: str
+    stage: StandbyStage = StandbyStage.WAITING
+    tags: Mapping[str, str] | None = None
+    backup_name: str = ""
+    lease: int = 0
+    updated_at: str = ""
+    attachment_id: str = ""
+    has_started: bool = False
+    has_base: bool = False
+    is_untouched: bool = False
+    result: Updated | None = None
+
+    @property
+    def is_active(self) -> bool:
+        return self.stage not in (StandbyStage.TAKEN, StandbyStage.RETURNED)
+
+
+@dataclass(frozen=True, slots=True)
+class Base:
+    """What a standby volume contained after the last write. api/volume_standby.py describes the fields."""
+
+    backup_id: BackupId
+    content_hash: str
+    size_gib: int
+    transport: Transport
+    updated_at: str
+    stamp: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Offer:
+    """What a VolumeStandby says to one restore about one volume."""
+
+    name: str
+    uid: str
+    source: str
+    volume_id: str
+    size_gib: int
+    volume_types: tuple[str | None, ...]
+    availability_zones: tuple[str | None, ...]
+    """These two have the actual value, and the requested one. None is the cloud's default."""
+    base: Base | None
+    lease: int
+    """The number of the lease that this restore holds, or 0."""
+    is_released: bool
+    """True once the restore may keep the volume."""
+    refusal: str
+    message: str
+    warning: str = ""
+
+
+class Standbys(Protocol):
+    """The VolumeStandbys in the namespace and project of one restore."""
+
+    def offers(self, found: BackupDescription) -> Sequence[Offer]:
+        """The standby volumes for the volume or PVC of this backup."""
+
+    def offer(self, use: StandbyUse) -> Offer | None:
+        """None if the VolumeStandby does not have that source any more."""
+
+    def seconds_since_seen(self, expected: str, found: str) -> float:
+        """Notes that the volume's `updated_at` is `found` now. Returns when this process last saw `expected`; infinite
+        if it never did."""
+
+
+def source_name(found: BackupDescription) -> str:
+    """NAMESPACE/NAME of the PVC, which may get another volume over time; without a PVC, the volume's id."""
+    return "/".join(lineage.claim_of(found.tags, found.volume_metadata) or [found.volume_id])[:320]

@@ -1,0 +1,35 @@
+"""The job that updates a standby volume to a backup."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+
+from cinderbank.bank.bank import StoredBank
+from cinderbank.bank.data.reader import BackupReader
+from cinderbank.errors import DataCorrupt, Permanent
+from cinderbank.facts import Device, TransferSucceeded
+from cinderbank.ports.jobs import UpdateTransfer
+from cinderbank.transfer.progress import ProgressMeter
+from cinderbank.transfer.restore import opened_backup
+from cinderbank.transfer.transport.ceph import CephTransport
+from cinderbank.transfer.transport.device import DeviceTransport
+from cinderbank.transfer.transport.update import DiskUpdate
+
+
+def run_update(transfer: UpdateTransfer, bank: StoredBank, meter: ProgressMeter) -> TransferSucceeded:
+    """Raises as `run_restore`."""
+    target = transfer.target
+    with opened_backup(bank, transfer.site, transfer.backup_id) as reader:
+        if (size_bytes := reader.geometry.size_bytes) > target.size_bytes:
+            raise DataCorrupt(f"backup {transfer.backup_id} has {size_bytes} bytes, and the volume {target.size_bytes}")
+        transport = DeviceTransport(target) if isinstance(target, Device) else CephTransport(target)
+        result = transport.update(transfer, DiskUpdate(reader, _base(transfer, bank), meter, transfer.sample))
+    return TransferSucceeded(meter.now(), reader.manifest.description.content_hash, update=result)
+
+
+def _base(transfer: UpdateTransfer, bank: StoredBank) -> BackupReader | None:
+    if transfer.base_id is not None:
+        with suppress(Permanent):  # it only saves work
+            base = BackupReader.open(bank.store, transfer.site, transfer.base_id, bank.keys)
+            return base if base.manifest.description.content_hash == transfer.base_hash else None
+    return None

@@ -1,0 +1,414 @@
+"""Scenes with a warm standby of the shop's two PVCs. tests/e2e/test_standby.py has real bytes."""
+
+import json
+import random
+from functools import partial
+from itertools import count
+
+from cinderbank.facts import JobFailed
+from cinderbank.kube.paths import object_path
+from cinderbank.runs.intents import is_temporary
+from cinderbank.ui.lists import lists_of
+from cinderbank.ui.object_cache import item_of
+from tests.life.claim_commands import Shop
+from tests.life.clock import DAY, MINUTE
+from tests.life.forks import in_fork
+from tests.life.other_site import run_policy
+from tests.life.recovery_site import STANDBY, RecoverySite
+from tests.life.second_cluster import restore_objects
+
+prepare = Shop
+CREATE = "standby", "--all-pvcs", "--wait", "--timeout=20m"
+AS_IS = "--standby=as-is"
+
+
+def _data(text):
+    return [f"data-db-0 {text}", f"wal {text}"]
+
+
+def _contents(site):
+    return [each.content for each in site.volumes()]
+
+
+def _back_up(shop, text="third"):
+    shop.write(text)
+    run_policy(shop.site)
+
+
+def _ready(shop, transport="Device"):
+    site = RecoverySite(shop.team, transport)
+    site.runs(*CREATE)
+    assert _contents(site) == _data("second") and not site.cloud.snapshots
+    site.transfers.results.clear()
+    return site
+
+
+def _with_each_transport(scene):
+    def play(shop):
+        for transport in ("Ceph", "Device"):
+            print(transport)
+            in_fork(lambda transport=transport: scene(shop, _ready(shop, transport)))
+
+    return play
+
+
+def _synced(site, text):
+    site.until(lambda: _contents(site) == _data(text) and site.standby.holds("Synced"))
+
+
+def _change(site, **spec):
+    site.kube.merge_patch(STANDBY, {"spec": spec})
+    site.run(2 * MINUTE)
+
+
+def _fail_one(site):
+    wal = site.volumes()[1].id
+    failure = JobFailed("BankUnavailable", "no answer", retryable=True)
+    site.transfers.failure_of = lambda request: failure if request.target.volume_id == wal else None
+
+
+@_with_each_transport
+def it_follows_the_runs_and_the_runbook_takes_its_volumes(shop, site=None):
+    ids = [each.id for each in site.volumes()]
+    assert all(is_temporary(each.facts()) for each in site.volumes())
+    ready_at = site.standby.condition("Ready").last_transition_time
+    for text in ("third", "fourth"):
+        _back_up(shop, text)
+        _synced(site, text)
+    assert site.standby.condition("Ready").last_transition_time == ready_at
+    site.run(MINUTE)
+    assert len(site.all("VolumeRestore")) == 2 and not site.cloud.snapshots
+    plan = json.loads(site.runs("restore", "--all-pvcs", "--dry-run", "-o", "json").out)["plan"]
+    assert [(row["standby"], row["transferBytes"]) for row in plan] == [("site-a", 0)] * 2
+    objects = dict(site.stores["cinderbank"].objects)
+
+    assert site.fail_over() == _data("fourth")
+    assert [*site.cloud.volumes] == ids and not any(each.compared_all for each in site.transfers.results)
+    assert site.reason() == "UsedUp" and site.stores["cinderbank"].objects == objects
+    before = [each.facts() for each in site.cloud.volumes.values()]
+    assert not any(is_temporary(each) or "standby" in (each.name + each.description).lower() for each in before)
+    _back_up(shop, "fifth")
+    _change(site, deletionPolicy="Delete")
+    site.kube.remove(STANDBY)
+    site.until(lambda: STANDBY not in site.kube.objects)
+    assert [each.facts() for each in site.cloud.volumes.values()] == before
+    assert [each.content for each in site.cloud.volumes.values()] == _data("fourth")
+
+
+@_with_each_transport
+def a_failover_applies_what_is_missing_forwards_and_backwards(shop, site=None):
+    ids, first = [*site.cloud.volumes], max(each.at for each in shop.team.complete_sets("db")[-1])
+
+    def check(text, *options):
+        assert site.fail_over(*options) == _data(text) and [*site.cloud.volumes] == ids
+        assert [each.compared_all for each in site.transfers.results] == [False, False]
+
+    _change(site, interval="24h")
+    _back_up(shop)
+    in_fork(partial(check, "third"))
+    check("first", f"--as-of={first:%F}T23:00:00Z")
+
+
+def a_practice_restore_and_one_of_another_type_leave_it_alone(shop):
+    site = _ready(shop)
+    site.cloud.volume_types = (*site.cloud.volume_types, "other")
+    said = site.runs("restore", "--pvc=wal", "--volume-type=other", "--dry-run").text
+    assert "this restore needs other" in " ".join(said.split())
+    site.runs("restore", shop.disks[1].volume.id, "--set=drill=true", "--dry-run")
+    assert site.fail_over("--standby=never") == _data("second")
+    assert site.standby.holds("Synced") and len(site.cloud.volumes) == 4
+
+
+@_with_each_transport
+def a_foreign_write_is_repaired_and_it_is_not_ready_until_then(shop, site=None):
+    volume = site.volumes()[0]
+    volume.status, volume.content = "in-use", "written by a stranger"
+    site.run(2 * MINUTE)
+    assert site.reason() == "StandbyInUse" and not site.transfers.results
+    volume.status = "available"
+    site.until(lambda: site.reason() == "StandbyModified")
+    site.until(lambda: site.standby.holds("Ready"))
+    assert _contents(site) == _data("second")
+    site.tamper(volume)
+    in_fork(lambda: site.runs("restore", "--all-pvcs", AS_IS, "--yes", "--wait", code=1) and None)
+    assert site.fail_over() == _data("second") and volume.id in site.cloud.volumes
+
+
+def a_write_that_bypasses_cinder_is_found_by_the_stamp(shop):
+    site = _ready(shop, "Ceph")
+    site.volumes()[0].content = "written with rbd"
+    assert site.fail_over() == _data("second")
+
+
+def an_attachment_while_the_operator_is_down_is_not_taken_for_ours(shop):
+    site = _ready(shop)
+    _back_up(shop)
+    site.until(lambda: _contents(site) == _data("third"))
+    site.clock.advance(5)
+    site.cloud.settle()
+    site.tamper(site.volumes()[0])
+    site.restart()
+    assert site.fail_over() == _data("third")
+
+
+def a_volume_in_use_is_not_taken(shop):
+    site = _ready(shop)
+    volume = site.volumes()[0]
+    volume.status, volume.content = "in-use", "written by a stranger"
+    assert site.fail_over() == _data("second")
+    assert volume.content == "written by a stranger" and len(site.cloud.volumes) == 3
+
+
+@_with_each_transport
+def without_the_bank_a_half_updated_run_gives_the_run_before(shop, site=None):
+    _fail_one(site)
+    _back_up(shop)
+    site.until(lambda: _contents(site) == ["data-db-0 third", "half written"])
+    site.lose_the_bank()
+    site.run(20 * MINUTE)
+    assert "--standby as-is` can take 2 volumes" in site.standby.condition("Ready").message
+    assert site.fail_over(AS_IS) == _data("second")
+
+
+@_with_each_transport
+def a_handover_that_loses_the_bank_can_be_canceled_and_taken_as_it_is(shop, site=None):
+    _change(site, interval="24h")
+    _fail_one(site)
+    _back_up(shop)
+    names = [each for each in site.runs("restore", "--all-pvcs", "--yes").out.split() if each.startswith("restore/")]
+    site.until(lambda: _contents(site) == ["data-db-0 third", "half written"])
+    site.lose_the_bank()
+    site.run(MINUTE)
+    for name in reversed(names):
+        site.runs("cancel", name)
+        site.run(2 * MINUTE)
+    assert len(names) == 2 and site.fail_over(AS_IS) == _data("second")
+
+
+def a_volume_that_was_taken_as_it_is_keeps_its_run_and_outlives_a_cancel(shop):
+    site = _ready(shop)
+    wal = site.volumes()[1]
+    site.runs("restore", "--pvc=wal", "--reserve", AS_IS, "--yes", "--wait")
+    site.run(5)
+    site.runs("cancel", f"restore/{site.standby.status.volumes[1].handover.restore}")
+    _back_up(shop)
+    site.run(5 * MINUTE)
+    assert [each.content for each in site.cloud.volumes.values()] == _data("second") and wal.status == "available"
+
+
+def an_incomplete_run_and_a_single_backup_are_skipped(shop):
+    site = _ready(shop)
+    shop.fail_jobs(lambda request: getattr(request, "source", None) and request.source.id == shop.disks[1].volume.id)
+    _back_up(shop)
+    shop.runs("backup --pvc data-db-0 --wait")
+    site.run(3 * MINUTE)
+    assert _contents(site) == _data("second") and site.standby.holds("Ready")
+    shop.fail_jobs(lambda request: False)
+    _back_up(shop, "fourth")
+    _synced(site, "fourth")
+
+
+@_with_each_transport
+def it_follows_an_extension_a_rollback_and_an_expired_base(shop, site=None):
+    ids, volume = [*site.cloud.volumes], shop.disks[0].volume
+    volume.size_gib += 1
+    _back_up(shop)
+    _synced(site, "third")
+    assert site.volumes()[0].size_gib == volume.size_gib and not any(it.compared_all for it in site.transfers.results)
+    shop.site.run(1)
+    shop.runs("rollback --selector app=db --yes")
+    _back_up(shop, "fourth")
+    for each in site.standby.status.volumes:
+        shop.team.bank().delete("site-a", each.content.backup_id)
+    _synced(site, "fourth")
+    assert site.fail_over() == _data("fourth") and [*site.cloud.volumes] == ids
+
+
+def an_emptied_bank_costs_no_volume_and_no_data(shop):
+    site = _ready(shop)
+    _change(site, deletionPolicy="Delete")
+    for run in shop.team.complete_sets("db"):
+        for each in run:
+            shop.team.bank().delete("site-a", each.id)
+        site.run(20 * MINUTE)
+        assert _contents(site) == _data("second")
+    assert site.reason() == "BackupNotFound" and site.fail_over(AS_IS) == _data("second")
+
+
+def with_glance_alone_nothing_is_created(shop):
+    site = RecoverySite(shop.team, "Glance")
+    assert "devices.enabled=true" in site.runs(*CREATE, code=1).text
+    assert site.reason() == "StandbyNeedsTransport" and "create_volume" not in site.faults.tried
+    assert site.fail_over() == _data("second")
+
+
+def without_snapshots_nothing_stays(shop):
+    site = RecoverySite(shop.team, "Device")
+    site.cloud.becomes = lambda kind, usual: "error" if kind == "snapshot" else usual
+    site.runs(*CREATE, code=1)
+    site.run(10 * MINUTE)
+    assert site.reason() == "StandbyNeedsSnapshots" and "start_job" not in site.faults.tried
+    assert not site.cloud.volumes and not site.cloud.snapshots
+
+
+def a_small_quota_is_reported_before_anything_is_created(shop):
+    site = RecoverySite(shop.team, "Device")
+    site.cloud.quotas[""] = {"volumes": 9, "snapshots": 1, "gigabytes": 99}
+    assert "quota snapshots has 1 free of the 2 needed" in site.runs(*CREATE, code=1).text
+    assert "create_volume" not in site.faults.tried
+    site.cloud.quotas[""]["snapshots"] = 2
+    site.until(lambda: site.standby.holds("Synced"))
+
+
+def a_copy_of_the_cluster_adopts_only_after_the_original_has_died(shop):
+    site = _ready(shop, "Ceph")
+    ids, copy = [*site.cloud.volumes], RecoverySite(shop.team, "Ceph", random.Random(3))
+    copy.cloud = copy.team.cloud = copy.plane.cloud = site.cloud
+    site.run(1)
+    restore_objects(site.kube.objects, copy, random.Random(4))
+    for _ in range(15):
+        copy.run(MINUTE)
+        site.run(MINUTE)
+    assert copy.reason() == "StandbyOwnedElsewhere" and site.standby.holds("Synced") and not copy.transfers.results
+    site.volumes()[0].content = "changed without a trace"
+    copy.until(lambda: copy.standby.holds("Synced"), 15 * MINUTE, step=30)
+    assert _contents(copy) == _data("second") and [*site.cloud.volumes] == ids
+    site.run(2 * MINUTE)
+    assert site.reason() == "StandbyOwnedElsewhere" and not site.transfers.results
+
+
+def deletion_follows_the_policy_and_spares_a_copy_of_the_metadata(shop):
+    site = _ready(shop)
+    ids, original = [*site.cloud.volumes], site.volumes()[0]
+    clone = site.cloud.add_volume(site.cloud.new_id("volume"), name=original.name, size_gib=original.size_gib)
+    clone.metadata, clone.content = dict(original.metadata), "a user's data"
+    site.runs("delete", "standby/site-a", "--yes")
+    site.runs(*CREATE, "--set=deletionPolicy=Delete")
+    assert [each.id for each in site.volumes()] == ids
+    site.runs("standby", "--exclude=wal", "--yes", "--wait")
+    assert [*site.cloud.volumes] == [original.id, clone.id]
+    _back_up(shop)
+    site.until(lambda: site.transfers.running)
+    site.runs("delete", "standby/site-a", "--yes")
+    assert [each.content for each in site.cloud.volumes.values()] == ["a user's data"] and not site.cloud.snapshots
+
+
+def a_deleted_volume_and_deleted_updates_are_replaced(shop):
+    site = _ready(shop)
+    del site.cloud.volumes[site.volumes()[0].id]
+    for raw in site.all("VolumeRestore"):
+        site.kube.remove(object_path("VolumeRestore", "team", raw["metadata"]["name"]))
+    site.run(3 * MINUTE)
+    assert site.standby.holds("Synced") and len(site.transfers.results) == 1
+    assert site.fail_over(AS_IS) == _data("second")
+
+
+def the_lag_and_a_wrong_name_are_shown(shop):
+    site = _ready(shop)
+    assert "standby/site-a" in site.runs("standby", "--all-pvcs").out  # a second time, without a question
+    assert "LAG" in site.runs("get", "standbys").out and "team/wal" in site.runs("describe", "standby/site-a").out
+    now, taken = site.clock.now(), min(each.at for each in shop.team.complete_sets("db")[0])
+    lag = site.operator._gauges()["standby_lag_seconds"]["team", "site-a"]
+    [row] = lists_of([item_of(json.loads(json.dumps(site.standby.raw)))], now.timestamp()).rows["standbys"]
+    assert abs(lag - (now - taken).total_seconds()) < 2 and abs(row["oldestSnapshotAt"] - taken.timestamp()) < 2
+    site.runs("standby", "--max-lag=26h", "--yes", "--wait")
+    site.clock.advance(DAY)
+    site.until(lambda: site.reason() == "StandbyLagging")
+    assert (
+        "no readable backup of wall" in site.runs("standby", "--pvc=wal", "--pvc=wall", "--yes", "--wait", code=1).text
+    )
+
+
+def _at_every_effect(site, play):
+    """The operator is killed before and after each effect, until `play` ends without reaching one."""
+
+    def killed(number, when):
+        site.faults.crashes = {(site.faults.begun + number, when)}
+        print(number, when)
+        return play()
+
+    for number in count():
+        if not all(in_fork(partial(killed, number, when)) for when in ("before", "after")):
+            assert number > 20
+            return
+
+
+def _killed_in_update(shop, site, then):
+    _back_up(shop)
+
+    def play():
+        site.until(
+            lambda: not site.faults.crashes or (_contents(site) == _data("third") and site.standby.holds("Synced")),
+            step=0.1,
+        )
+        if site.faults.crashes:
+            return False
+        then()
+        assert len(site.cloud.volumes) == 2 and site.reason() == "UsedUp", site.describe()
+        return True
+
+    _at_every_effect(site, play)
+
+
+@_with_each_transport
+def killed_at_every_step_of_an_update_that_races_with_a_failover(shop, site=None):
+    def then():
+        assert site.fail_over() == _data("third")
+
+    _killed_in_update(shop, site, then)
+
+
+@_with_each_transport
+def killed_at_every_step_of_an_update_with_its_jobs_and_the_bank(shop, site=None):
+    def then():
+        site.transfers.kill()
+        site.lose_the_bank()
+        site.run(MINUTE)
+        assert site.fail_over(AS_IS) in (_data("second"), _data("third"))
+
+    _killed_in_update(shop, site, then)
+
+
+def _killed_in_handover(site, text, *options):
+    site.runs("restore", "--all-pvcs", "--yes", *options)
+
+    def is_reserved():
+        return sum("swap" in each["status"] for each in site.all("VolumeRestore")) == 2
+
+    def play():
+        site.until(lambda: not site.faults.crashes or (is_reserved() and len(site.cloud.volumes) == 2), step=0.1)
+        if site.faults.crashes:
+            return False
+        site.transfers.kill()
+        site.until(is_reserved)
+        assert site.start_application() == _data(text) and len(site.cloud.volumes) == 2
+        return True
+
+    _at_every_effect(site, play)
+
+
+@_with_each_transport
+def killed_at_every_step_of_a_handover(shop, site=None):
+    _change(site, interval="24h")
+    _back_up(shop)
+    _killed_in_handover(site, "third")
+
+
+@_with_each_transport
+def killed_at_every_step_of_a_handover_without_the_bank(shop, site=None):
+    _back_up(shop)
+    site.until(lambda: site.transfers.running)
+    site.lose_the_bank()
+    _killed_in_handover(site, "second", AS_IS)
+
+
+def killed_at_every_step_of_the_first_fill(shop):
+    site = RecoverySite(shop.team, "Device")
+    site.runs("standby", "--all-pvcs")
+
+    def play():
+        site.until(lambda: site.standby.holds("Synced"))
+        assert [each.content for each in site.cloud.volumes.values()] == _data("second") and not site.cloud.snapshots
+        return not site.faults.crashes
+
+    _at_every_effect(site, play)
