@@ -71,6 +71,8 @@ ALONE = {
     "rebuild": pytest("-s", "tests/e2e/test_rebuild.py"),
     "cloudnative-pg": pytest("-s", "tests/e2e/test_cloudnative_pg.py"),
     "failback": pytest("-s", "tests/e2e/test_failback.py"),
+    "standby": pytest("-s", "tests/e2e/test_standby.py"),
+    "standby-application": pytest("-s", "tests/e2e/test_standby_application.py"),
     "old-cloud": pytest("-s", "tests/e2e/test_old_cloud.py"),
     # The last one: it leaves volumes that Cinder cannot delete.
     "contents": pytest("tests/e2e/test_image_content.py"),

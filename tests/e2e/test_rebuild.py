@@ -14,6 +14,7 @@ import pytest
 from tests.e2e.conftest import Running
 from tests.e2e.test_pvc_lifecycle import nodes  # noqa: F401  a fixture
 from tests.e2e.test_pvcs import STORAGE_CLASS, gone_from_cinder
+from tests.stage import devices
 from tests.stage.cloud import until
 from tests.stage.docs import blocks, cli_program, shell
 from tests.stage.namespace import Namespace, Object, condition
@@ -34,7 +35,7 @@ TABLE = "CREATE TABLE orders (n integer PRIMARY KEY)"
 
 
 @contextmanager
-def serving(site: Site, *names: str) -> Iterator[Running]:
+def serving(site: Site, *names: str, attaches: bool = False) -> Iterator[Running]:
     """An operator for these new namespaces. Each has a bank, on the prefix of its name."""
     site.install()
     site.namespace(OPERATOR_NAMESPACE).run("scale", "deployment", "--all", "--replicas=0")
@@ -46,7 +47,7 @@ def serving(site: Site, *names: str) -> Iterator[Running]:
         "CINDERBANK_CSI_AUTH_URLS": site.stage.rig.site(site.letter).auth_url,
         "CINDERBANK_MAX_CONCURRENT_TRANSFERS": "4",
     }
-    operator = site.operator(settings)
+    operator = site.operator(settings | (devices.enable(site) if attaches else {}))
     operator.log = site.stage.rig.log(f"operator-{site.letter}-{names[0]}")
     with ExitStack() as at_end:
         at_end.callback(operator.stop)

@@ -4,22 +4,29 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from cinderbank.api.view import VolumeRestore, VolumeStandby
+from cinderbank.api.view import BackupBank, VolumeRestore, VolumeStandby
 from cinderbank.errors import Forbidden, SourceGone
 from cinderbank.facts import BackupId, VolumeId
 from cinderbank.kube.client import KubeApi
-from cinderbank.kube.objects import VOLUME_RESTORE, VOLUME_STANDBY
+from cinderbank.kube.objects import BACKUP_BANK, VOLUME_RESTORE, VOLUME_STANDBY
 from cinderbank.kube.paths import collection_path, object_path
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.runs.intents import STANDBY_TAG
 
 
 def standbys_of(api: KubeApi, namespace: str, bank_name: str) -> list[VolumeStandby]:
+    """Also those that read the same bank through another BackupBank."""
     try:
         found = [*map(VolumeStandby, api.list_all(collection_path(VOLUME_STANDBY, namespace)))]
     except (Forbidden, SourceGone):  # the RBAC rules and CRDs of an earlier release lack this kind
         return []
-    return [each for each in found if each.spec.bank_ref.name == bank_name]
+
+    def bank_id(name: str) -> str:
+        return BackupBank(api.get(object_path(BACKUP_BANK, namespace, name))).status.bank_id or name
+
+    return [
+        each for each in found if (name := each.spec.bank_ref.name) == bank_name or bank_id(name) == bank_id(bank_name)
+    ]
 
 
 def recovery_points(api: KubeApi, namespace: str, bank_name: str, backup_id: str = "") -> Iterator[BackupDescription]:

@@ -81,10 +81,20 @@ def _exported(source: dict[str, Any], passphrase: str | None, file: Path) -> Ite
             if daemon.poll() is not None:
                 raise OSError(f"qemu-storage-daemon ended with {daemon.returncode}; its output is in this log")
             time.sleep(0.02)
+        if source["driver"] == "qcow2":
+            _one_request_at_a_time(file)
         yield file
     finally:
         terminate(daemon)
         file.unlink()
+
+
+def _one_request_at_a_time(file: Path) -> None:
+    """The FUSE export of QEMU 7.2 corrupts concurrent writes to a qcow2 image, which an NFS volume with a snapshot is."""
+    connections = Path("/sys/fs/fuse/connections")
+    if not connections.is_mount():
+        run("mount", "-t", "fusectl", "none", connections)
+    (connections / str(os.minor(file.stat().st_dev)) / "max_background").write_text("1")
 
 
 def terminate(daemon: subprocess.Popen[str]) -> None:

@@ -1,0 +1,113 @@
+"""PostgreSQL in a StatefulSet fails over to a standby, and moves there and back, by the commands of the manual. On real
+nodes."""
+
+import os
+from types import SimpleNamespace
+
+import pytest
+
+from tests.e2e.test_failback import kubeconfig_of
+from tests.e2e.test_pvc_lifecycle import nodes  # noqa: F401  a fixture
+from tests.e2e.test_rebuild import TABLE, serving, write
+from tests.e2e.test_standby import LIMIT_SECONDS, holds
+from tests.rig.up import up
+from tests.stage.docs import bank_variables, blocks, cli_program, shell
+from tests.stage.namespace import condition
+from tests.stage.person import Person
+from tests.stage.shop import Shop
+
+pytestmark = [
+    pytest.mark.timeout(3600),
+    pytest.mark.alone,
+    pytest.mark.disaster,
+    pytest.mark.nightly,
+    pytest.mark.usefixtures("nodes"),
+]
+CREATE, _FAIL_OVER, _AS_IS, MOVE, FOLLOW_B = blocks("docs/standby.md")
+RUNBOOK = blocks("docs/disaster-recovery.md")
+
+
+@pytest.fixture
+def shops(stage, tmp_path):
+    """The shop runs at A, and has had one run. B has a standby of it."""
+    a, b, name = stage.site("a"), stage.site("b"), f"standby-{os.urandom(3).hex()}"
+    with serving(a, name, attaches=True) as running_a, serving(b, name, attaches=True):
+        first, second = (Shop(site, site.namespace(name)) for site in (a, b))
+        at_a, at_b = Person(a, first.home, tmp_path / "a"), Person(b, second.home, tmp_path / "b")
+        program, kubeconfig = cli_program(tmp_path), tmp_path / "kubeconfig"
+        kubeconfig.write_text(kubeconfig_of(a=at_a, b=at_b))
+        variables = bank_variables(b, name) | {
+            "KUBECONFIG": str(kubeconfig), "A": "a", "B": "b", "SITE": "site-a", "SITE_B": "site-b", "NAMESPACE": name,
+            "LABELS": "app=shop", "WORKLOADS": "statefulset/db deployment/web", "REPLICAS": "1",
+            "POLICY_A": "shop", "POLICY_B": "shop",
+        }  # fmt: skip
+
+        def follow(block):
+            print(block, shell(f"exec 2>&1\n{block}", at_b.folder, first.home.kubectl, program, **variables))
+
+        second.home.run("delete", "bank", "--all", "--all-namespaces")  # the runbook restores from every one
+        first.helm("install")
+        first.wait_until_up()
+        first.databases[0].sql(TABLE)
+        first.start_run("first")
+        first.wait_until_protected()
+        follow(RUNBOOK[2])
+        follow(CREATE)
+        yield SimpleNamespace(first=first, second=second, follow=follow, operator_a=running_a.operator)
+
+
+def standby_volumes(shop):
+    [standby] = shop.home.items("vsb")
+    return {each["source"].partition("/")[2]: each["volumeID"] for each in standby["status"]["volumes"]}
+
+
+def test_a_planned_move_and_its_way_back_lose_no_row(shops):
+    first, second, at_b = shops.first, shops.second, standby_volumes(shops.second)
+    write(first, 1)
+    shops.follow(MOVE)
+    second.helm("install")
+    second.wait_until_up()
+    assert second.volumes() == at_b and second.databases[0].rows() == [1]
+    shops.follow(RUNBOOK[-1])
+    second.wait_until_protected()
+    shops.follow(FOLLOW_B)
+    at_a = standby_volumes(first)
+    write(second, 2)
+    first.expect_run()
+    for block in blocks("docs/failback.md"):
+        shops.follow(block)
+    first.wait_until_up()
+    assert first.volumes() == at_a and first.databases[0].rows() == [1, 2]
+    assert first.in_web("cat /data/numbers").split() == ["1", "2"]
+    first.wait_until_protected()
+
+
+def test_after_the_loss_of_a_the_pods_at_b_have_every_committed_row(stage, shops):
+    first, second, [database] = shops.first, shops.second, shops.first.databases
+    ready = standby_volumes(second)
+    for run in ("second", "third"):
+        with database.load():
+            first.start_run(run)
+            taken_at = first.snapshot_time("data-db-0")
+        first.wait_until_protected()
+        oldest = f"{min(map(first.snapshot_time, first.claims)):%FT%TZ}"
+        second.home.wait(
+            "vsb",
+            "site-a",
+            lambda it, at=oldest: it["status"]["oldestSnapshotTime"] == at and holds(it, "Synced"),
+            seconds=LIMIT_SECONDS,
+        )
+    committed = max(rows for rows, at in database.confirmed_at.items() if at <= taken_at)
+
+    shops.operator_a.kill()
+    for name in stage.rig.supervisor.recorded():
+        if name.startswith(("site-a.", "cluster-a.")):
+            stage.rig.supervisor.kill(name)
+    try:
+        shops.follow(RUNBOOK[3].strip().splitlines()[-1])  # the lines before it configure the operator's Pod
+        second.helm("install")
+        second.wait_until_up()
+        assert second.volumes() == ready and second.databases[0].rows()[:committed] == [*range(1, committed + 1)]
+        assert condition(second.home.get("vsb", "site-a"), "Ready")["reason"] == "UsedUp"
+    finally:
+        up(only=("devices",))
