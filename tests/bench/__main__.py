@@ -33,6 +33,7 @@ from tests.bench import (
     policies,
     report,
     search,
+    standby,
     transports,
 )
 from tests.bench.bench import Bench
@@ -53,6 +54,7 @@ RUN: dict[str, Callable[[Bench, Any], None]] = {
     "peers": peers.run,
     "ceph": ceph.run,
     "transports": transports.run,
+    "standby": standby.run,
     "path": path.run,
     "import": imports.run,
     "growth": growth.run,

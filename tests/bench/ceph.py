@@ -60,7 +60,7 @@ def run(bench: Bench, stage: Stage) -> None:
     if not chosen:
         return
     bench.versions["ceph"] = run_command("rbd", "--version").strip()
-    with devices.plain_node(stage), _operator(site) as operator:
+    with devices.plain_node(stage), ceph_operator(site) as operator:
         cases = Cases(bench, site, CinderbankJob(site, operator, names.OWN_CEPH, "Auto"), CinderBackupJob(site, "zstd"))
         fleet.warm_up(bench, site, cases.jobs)
         replace_cases(bench, {case: partial(cases.measure, case) for case in chosen})
@@ -90,7 +90,7 @@ def replace_cases(bench: Bench, cases: Mapping[str, Callable[[], None]]) -> None
 
 
 @contextmanager
-def _operator(site: Site) -> Iterator[OperatorProcess]:
+def ceph_operator(site: Site) -> Iterator[OperatorProcess]:
     """It has both Ceph keys. Its rate limit is the default, which OperatorProcess would raise."""
     namespace = new_namespace()
     with tempfile.TemporaryDirectory(prefix="bench-") as folder:

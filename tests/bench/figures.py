@@ -126,6 +126,7 @@ def _figures() -> dict[str, Figure]:
         "lock_night_requests_times_without": partial(_of_locks, times_without_lock, max),
         "lock_requests_vs_extending_each_night": partial(_of_locks, vs_each_night, min),
         **{name: partial(_ratio, ratio) for name, ratio in RATIOS.items()},
+        **{name: partial(_of_standby, figure) for name, (figure, _) in STANDBY.items()},
         "small_file_fetched_mib": partial(_of_files, small_file_mib),
         "server_peak_rss_mib": partial(_of_files, server_peak_mib),
         PEAK_RSS: partial(_peak_rss, "memory"),
@@ -280,6 +281,43 @@ def _of_ceph(results: Results, *, is_empty: bool) -> float | str:
     if "ceph" not in results:
         return NOT_RUN.format("ceph")
     return ceph_peak_mib(results["ceph"].measurements, is_empty=is_empty)
+
+
+def _restore_times(above: tuple[str, str], below: tuple[str, str], rows: Sequence[Measurement]) -> float | str:
+    """The ratio of two medians, each given by its tool and case. One failed round leaves no figure."""
+    medians = []
+    for tool, case in (above, below):
+        found = summary(rows, names.RESTORE, tool, case)
+        if found is None or any(row.error for row in rows if (row.tool, row.case) == (tool, case)):
+            return why_missing(rows, names.RESTORE, tool, case)
+        medians.append(found.median)
+    return round(medians[0] / medians[1], DIGITS)
+
+
+def standby_updates(rows: Sequence[Measurement]) -> list[list[int]]:
+    """The bytes fetched in each night, and those stored."""
+    return [nightly(rows, names.PG_LIGHT, names.OWN_CEPH, it) for it in (names.FETCHED_BYTES, names.STORED_BYTES)]
+
+
+def _fetched_times_stored(rows: Sequence[Measurement]) -> float | str:
+    fetched, stored = map(sum, standby_updates(rows))
+    if not stored:
+        return why_missing(rows, names.RESTORE, names.OWN_CEPH, names.PG_LIGHT)
+    return round(fetched / stored, DIGITS)
+
+
+_LARGE_FAILOVER = partial(_restore_times, (names.ZSTD, names.LARGE), (names.OWN_CEPH, names.LARGE))
+_LARGE_BY_SMALL = partial(_restore_times, (names.OWN_CEPH, names.LARGE), (names.OWN_CEPH, names.SMALL))
+STANDBY: dict[str, tuple[Callable[[Sequence[Measurement]], float | str], str]] = {
+    "standby_failover_vs_cinder_backup_zstd": (_LARGE_FAILOVER, "at least 5"),
+    "standby_failover_8_gib_times_1_gib": (_LARGE_BY_SMALL, "at most 1.5"),
+    "standby_fetched_times_stored": (_fetched_times_stored, "at most 2"),
+}
+"""Each figure with its target."""
+
+
+def _of_standby(figure: Callable[[Sequence[Measurement]], float | str], results: Results) -> float | str:
+    return figure(results["standby"].measurements) if "standby" in results else NOT_RUN.format("standby")
 
 
 def _ratio(ratio: Ratio, results: Results) -> float | str:

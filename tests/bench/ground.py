@@ -25,6 +25,7 @@ GROUPS = {
     "peers": ("openstack", "kubernetes", "s3", "peers"),
     "ceph": ("openstack", "kubernetes", "s3", "peers"),
     "transports": ("openstack", "kubernetes", "s3", "peers"),
+    "standby": ("openstack", "kubernetes", "s3", "peers"),
     "growth": ("openstack", "kubernetes", "s3"),
     "path": ("openstack", "s3"),
     "import": (),

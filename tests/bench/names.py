@@ -107,6 +107,8 @@ CEPH_CASES = {
     EMPTY: (EMPTY,),
 }
 """The cases of part `ceph`, by the value of `--only` that selects them."""
+SMALL = "small"
+"""Part `standby`, which also has LARGE and PG_LIGHT. There, a RESTORE by OWN_CEPH is a failover."""
 RANDOM, HALF_COMPRESSIBLE = "random", "half compressible"
 """The images of part `path`."""
 IMPORT, COPY, SPARSE_TIB = "import", "cp, then sync", "sparse, 1 TiB"

@@ -10,8 +10,8 @@ from pathlib import Path
 from tests.bench.names import CEPH_CASES, WORKLOADS
 
 PARTS = (
-    "nights", "locks", "files", "far", "fleet", "peers", "ceph", "transports", "path", "import", "growth", "memory",
-    "policies", "backups", "jobs", "search", "page",
+    "nights", "locks", "files", "far", "fleet", "peers", "ceph", "transports", "standby", "path", "import", "growth",
+    "memory", "policies", "backups", "jobs", "search", "page",
 )  # fmt: skip
 """In the order in which they run."""
 
@@ -33,7 +33,7 @@ class Options:
     has_default_rounds: bool = field(default=False, compare=False)
 
     def of_part(self, part: str) -> Options:
-        return replace(self, rounds=CEPH_ROUNDS) if part == "ceph" and self.has_default_rounds else self
+        return replace(self, rounds=CEPH_ROUNDS) if part in ("ceph", "standby") and self.has_default_rounds else self
 
     def wants(self, name: str) -> bool:
         return not self.only or name in self.only
@@ -44,7 +44,9 @@ def parse(words: Sequence[str]) -> Options:
     parser = argparse.ArgumentParser(prog="python -m tests.bench", description=__doc__)
     parser.add_argument("parts", nargs="*", metavar="PART", help=f"{', '.join(PARTS)}; {REPORT} for the report alone")
     parser.add_argument("--quick", action="store_true", help="small volumes, one round")
-    parser.add_argument("--rounds", type=int, help=f"repetitions (default {ROUNDS}, ceph {CEPH_ROUNDS}, quick 1)")
+    parser.add_argument(
+        "--rounds", type=int, help=f"repetitions (default {ROUNDS}, ceph and standby {CEPH_ROUNDS}, quick 1)"
+    )
     parser.add_argument(
         "--only", action="append", default=[], choices=ONLY, help="a workload of nights, a tool of far, a case of ceph"
     )

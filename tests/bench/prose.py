@@ -112,6 +112,30 @@ The Device transport has a fixed overhead. Most of it is spent waiting for the k
 
 {fixed}
 """,
+    "standby": """
+## Warm standby
+
+A [standby](standby.md) follows one volume through a ReadOnly BackupBank. It uses the Ceph transport with the
+[same setup as above](#the-ceph-transport): default operator settings, cephx, and Jobs in Pods. One cloud and one operator
+serve both the backups and the standby. For the two figures with `times` in their names, lower is better.
+
+{ratios}
+
+The volumes are full of random data, and each tool backs them up once. Before each failover, a new standby is filled with
+that backup, so no changes remain to be applied. The time runs from creating the VolumeRestore until it is Completed.
+Failovers of the larger volume take turns with cinder-backup's restores of it (zstd). The ratios compare the medians.
+
+{seconds}
+
+Over {days} days of the light PostgreSQL workload, the incremental backups add {stored} MiB of objects to the bank, and the
+standby fetches {fetched} MiB. A proxy counts all that MinIO sends to the operator and its Jobs for the ReadOnly BackupBank
+after the first fill, including indexes, manifests, listings and HTTP headers. Each backup follows as soon as the standby
+has the previous one, and this standby checks the bank every 5 s instead of every minute. These checks are counted, but
+those of the idle hours between real daily backups are not. The test ends with a failover.
+
+Every failover must take the standby volume. Each of these volumes, and cinder-backup's first restore, is compared with
+the original. The comparison is not timed.
+""",
     "locks": """
 ## Request overhead of S3 Object Lock
 

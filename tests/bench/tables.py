@@ -341,6 +341,28 @@ def _import(rows: Rows) -> Blanks:
     }
 
 
+def _standby(rows: Rows) -> Blanks:
+    ratios = [
+        (f"`{name}`", target, NONE if isinstance(value := figure(rows), str) else f"**{value:.2f}**")
+        for name, (figure, target) in figures.STANDBY.items()
+    ]
+    seconds = [
+        (title, _number(_median(rows, names.RESTORE, tool, case, "size_gib"), 0), str(found.count),
+         *map(_number, (found.median, found.least, found.most)))
+        for title, tool in (("failover", names.OWN_CEPH), ("cinder-backup restore", names.ZSTD))
+        for case in (names.SMALL, names.LARGE)
+        if (found := summary(rows, names.RESTORE, tool, case))
+    ]  # fmt: skip
+    fetched, stored = figures.standby_updates(rows)
+    return {
+        "ratios": table(("figure", "target", "measured"), ratios, texts=2),
+        "seconds": table(("", "GiB", "runs", "median, s", "fastest, s", "slowest, s"), seconds),
+        "days": _number(len(stored) or None, 0),
+        "fetched": _number(sum(fetched) / MIB or None),
+        "stored": _number(sum(stored) / MIB or None),
+    }
+
+
 def _memory(rows: Rows) -> Blanks:
     return {"peaks": ", ".join(f"{row.peak_mib:.0f} MiB for {row.case}" for row in rows if row.peak_mib) or NONE}
 
@@ -409,6 +431,7 @@ OF_PART: dict[str, Callable[[Rows], Blanks]] = {
     "peers": _peers,
     "ceph": _ceph,
     "transports": lambda _: {},
+    "standby": _standby,
     "far": _far,
     "path": _path,
     "import": _import,
