@@ -9,3 +9,4 @@ resources:
 - volumebackuppolicies.cinderbank.io.yaml
 - volumebackups.cinderbank.io.yaml
 - volumerestores.cinderbank.io.yaml
+- volumestandbys.cinderbank.io.yaml

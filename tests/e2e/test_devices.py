@@ -25,8 +25,8 @@ from tests.stage import devices, luks
 from tests.stage.cloud import Content
 from tests.stage.disk_images import FORMATS, head
 from tests.stage.gate import Gate, Hold
-from tests.stage.namespace import TERMINAL, Namespace, Object, phase_of
-from tests.stage.site import CREDENTIALS, OPERATOR_NAMESPACE, Stage, backup, restore
+from tests.stage.namespace import TERMINAL, Namespace, Object, condition, phase_of
+from tests.stage.site import CREDENTIALS, GROUP, OPERATOR_NAMESPACE, Stage, backup, restore
 
 pytestmark = [pytest.mark.timeout(3600), pytest.mark.alone, pytest.mark.disaster, pytest.mark.nightly]
 
@@ -161,6 +161,68 @@ def test_an_encrypted_volume(stage: Stage, scene: Scene, a: Running, b: Running)
         with luks.container(stage.rig.site("b").volume_blocks(restored)) as path:
             luks.compare(path, new_key, PIECES)
         b.site.cloud.delete_volume(restored)
+
+
+def through_a_standby(home, volume_id, change, **spec):
+    """Backs the volume up before and after `change`. Returns the standby volume that a restore has taken."""
+    fields = {
+        "bankRef": {"name": "main"},
+        "site": "site-a",
+        "cloudCredentialsRef": CREDENTIALS,
+        "interval": "5s",
+        **spec,
+    }
+
+    def follow(name):
+        backup_id = ended(home, backup(name, source={"volumeID": volume_id}, **spec))["backupID"]
+        home.apply({"apiVersion": GROUP, "kind": "VolumeStandby", "metadata": {"name": "warm"}, "spec": fields})
+
+        def has_it(found):
+            assert condition(found, "Stalled").get("status") != "True", found["status"]
+            return any(
+                it.get("recoveryPoint", {}).get("backupID") == backup_id for it in found["status"].get("volumes", ())
+            )
+
+        return backup_id, home.wait("vsb", "warm", has_it, seconds=600)["status"]["volumes"][0]
+
+    follow("first")
+    change()
+    backup_id, entry = follow("second")
+    assert not home.get("vrs", entry["content"]["restore"])["status"]["standby"]["result"]["comparedAll"]
+    done = ended(home, restore("failover", backup_id=backup_id, **spec))
+    assert (done["volumeID"], done["transferAttempt"]) == (entry["volumeID"], 0)
+    home.run("delete", "vsb", "warm", "--timeout=120s")
+    return done["volumeID"]
+
+
+def test_a_standby_in_another_project(stage, scene, a):
+    other, here = stage.cloud("a-gamma"), scene.at_a
+    clouds = {"openstack": other.entry, "nodes": a.site.cloud.entry}
+    here.secret("openstack", {"clouds.yaml": yaml.safe_dump({"clouds": clouds})})
+    volume_id, both = other.make_blank_volume("theirs", 1), {**CREDENTIALS, "nodesCloudName": "nodes"}
+    taken = through_a_standby(
+        here, volume_id, lambda: stage.rig.site("a").write_volume(volume_id, CONTENT.pieces()), cloudCredentialsRef=both
+    )
+    assert (other.volume(taken).name, other.temporaries()) == ("theirs", [])
+    assert a.site.volume_sha256(taken) == a.site.volume_sha256(volume_id)
+    for each in (taken, volume_id):
+        other.delete_volume(each)
+
+
+def test_a_standby_of_an_encrypted_volume(stage, scene, a, b):
+    up(only=("barbican",))
+    encrypted_bank(scene, a, b)
+    volume_id, site = a.site.cloud.make_blank_volume("secret", 1, volume_type="luks"), stage.rig.site("a")
+
+    def write():
+        with luks.container(site.volume_blocks(volume_id)) as path:
+            site.write_volume(volume_id, luks.write(path, Keys(a.site.cloud).payload_of(volume_id), PIECES).items())
+
+    taken = through_a_standby(scene.at_a, volume_id, write)
+    with luks.container(site.volume_blocks(taken)) as path:
+        luks.compare(path, Keys(a.site.cloud).payload_of(taken), PIECES)
+    for each in (taken, volume_id):
+        a.site.cloud.delete_volume(each)
 
 
 def test_the_operator_is_killed_after_each_step(scene: Scene, a: Running, source: Any) -> None:

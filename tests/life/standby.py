@@ -5,6 +5,7 @@ import random
 from functools import partial
 from itertools import count
 
+from cinderbank.errors import Unavailable
 from cinderbank.facts import JobFailed
 from cinderbank.kube.paths import object_path
 from cinderbank.runs.intents import is_temporary
@@ -161,9 +162,7 @@ def a_volume_in_use_is_not_taken(shop):
 
 @_with_each_transport
 def without_the_bank_a_half_updated_run_gives_the_run_before(shop, site=None):
-    _fail_one(site)
-    _back_up(shop)
-    site.until(lambda: _contents(site) == ["data-db-0 third", "half written"])
+    _half_updated(shop, site)
     site.lose_the_bank()
     site.run(20 * MINUTE)
     assert "--standby as-is` can take 2 volumes" in site.standby.condition("Ready").message
@@ -317,6 +316,145 @@ def the_lag_and_a_wrong_name_are_shown(shop):
     assert (
         "no readable backup of wall" in site.runs("standby", "--pvc=wal", "--pvc=wall", "--yes", "--wait", code=1).text
     )
+
+
+def _half_updated(shop, site):
+    _fail_one(site)
+    _back_up(shop)
+    site.until(lambda: _contents(site) == ["data-db-0 third", "half written"])
+    site.run(20)
+
+
+def a_volume_that_is_ahead_of_the_bank_is_not_repaired_with_older_data(shop):
+    site = _ready(shop)
+    for each in shop.team.complete_sets("db")[0]:
+        shop.team.bank().delete("site-a", each.id)
+    site.volumes()[0].description = "edited"
+    site.run(10 * MINUTE)
+    assert _contents(site) == _data("second") and not site.standby.holds("Ready")
+    _back_up(shop)
+    _synced(site, "third")
+
+
+def an_adoption_keeps_the_snapshots_of_an_interrupted_update(shop):
+    site = _ready(shop)
+    _half_updated(shop, site)
+    site.kube.remove(STANDBY)
+    site.until(lambda: STANDBY not in site.kube.objects)
+    site.runs(*CREATE, code=1)
+    site.run(MINUTE)
+    assert sorted(each.content for each in site.cloud.snapshots.values()) == _data("second")
+    site.transfers.failure_of = lambda request: None
+    _synced(site, "third")
+    assert len(site.cloud.volumes) == 2 and not site.cloud.snapshots
+
+
+def a_volume_that_a_user_has_taken_over_is_left_alone(shop):
+    site = _ready(shop)
+    untagged, retained = site.volumes()
+    del untagged.metadata["cinderbank.io/standby"]
+    site.tamper(untagged)
+    site.run(3 * MINUTE)
+    site.runs("delete", "standby/site-a", "--yes")
+    site.tamper(retained)
+    site.runs(*CREATE)
+    assert untagged.content == retained.content == "written by a stranger" and len(site.cloud.volumes) == 4
+
+
+def a_snapshot_with_a_foreign_write_is_not_handed_over(shop):
+    site = _ready(shop, "Ceph")
+    site.volumes()[0].content = "written with rbd"
+    _half_updated(shop, site)
+    site.lose_the_bank()
+    assert site.standby.status.ready_count == 1
+    assert "cannot be verified" in " ".join(
+        site.runs("restore", "--pvc=data-db-0", AS_IS, "--yes", "--wait", code=1).text.split()
+    )
+
+
+def a_stuck_snapshot_and_a_failing_update_block_no_failover(shop):
+    site = _ready(shop)
+    _half_updated(shop, site)
+    site.cloud.snapshots[site.standby.status.volumes[0].snapshot_id].status = "error_deleting"
+    volume = site.volumes()[0]
+    site.runs("restore", "--pvc=data-db-0", "--yes", "--wait", "--timeout=2m")
+    assert site.team.volume_of(shop.disks[0]) is volume and volume.content == "data-db-0 third"
+    assert site.standby.holds("CleanedUp") is False
+
+
+def an_attachment_during_the_wait_for_a_job_slot_is_not_taken_for_ours(shop):
+    site = _ready(shop)
+    site.faults.lasting["start_job"] = lambda: Unavailable("all slots are in use", reason="NoTransferSlot")
+    _back_up(shop)
+    site.until(lambda: [each["status"].get("phase") for each in site.all("VolumeRestore")].count("Queued") == 2)
+    site.tamper(site.volumes()[0])
+    site.faults.lasting.clear()
+    _synced(site, "third")
+    assert sorted(each.compared_all for each in site.transfers.results) == [False, True]
+
+
+def without_the_bank_its_updates_and_spare_quota_the_pvcs_still_get_one_run(shop):
+    site = _ready(shop)
+    site.cloud.quotas[""] = {"volumes": 3, "snapshots": 2, "gigabytes": 99}
+    _half_updated(shop, site)
+    site.lose_the_bank()
+    site.run(2 * MINUTE)
+    for raw in site.all("VolumeRestore", "RecoveryPoint"):
+        site.kube.remove(object_path(raw["kind"], "team", raw["metadata"]["name"]))
+    site.run(MINUTE)
+    assert "ClaimCreatorUnknown" in site.runs("restore", "--all-pvcs", AS_IS, "--dry-run", code=1).text
+    assert site.fail_over(AS_IS, "--set=target.persistentVolumeClaim.mode=Reserve") == _data("second")
+    assert site.plane.volume_of("data-db-0")["spec"]["csi"]["fsType"] == "xfs"
+
+
+def a_restore_does_not_wait_for_a_standby_that_cannot_be_reconciled(shop):
+    site = _ready(shop)
+
+    def check(**spec):
+        _change(site, **spec)
+        assert site.fail_over() == _data("second") and len(site.cloud.volumes) == 4
+
+    in_fork(partial(check, interval="often"))
+    check(cloudCredentialsRef={"secretName": "missing"})
+
+
+def a_data_source_takes_the_volumes(shop):
+    site = _ready(shop)
+    volumes = site.volumes()
+    site.team.sync(fills=True)
+    site.until(lambda: len(site.plane.mounted) == 2, step=5)
+    assert [site.team.volume_of(each) for each in shop.disks] == volumes
+    assert [each.content for each in volumes] == _data("second")
+
+
+def a_rollback_takes_the_volumes(shop):
+    site = _ready(shop)
+    volumes = site.volumes()
+    site.fail_over("--standby=never")
+    _back_up(shop)
+    assert "STANDBY" in site.runs("rollback", "--selector=app=db", "--site=site-a", "--yes").text
+    assert [site.team.volume_of(each) for each in shop.disks] == volumes
+    assert [each.content for each in volumes] == _data("third")
+
+
+def more_volumes_than_job_slots_fail_over_in_the_middle_of_an_update(shop):
+    cloud, site = shop.site.cloud, RecoverySite(shop.team, "Device")
+    cloud.quotas[""]["snapshots"] = 100
+    sources = [cloud.add_volume(cloud.new_id("volume"), name=f"disk-{number}", size_gib=1) for number in range(20)]
+    names = [each.name for each in sources]
+
+    def back_up(text):
+        for each in sources:
+            each.metadata, each.content = {"backup": "nightly"}, f"{each.name} {text}"
+        shop.site.run(DAY, may_doze=True)
+
+    back_up("old")
+    site.runs("standby", *names, "--timeout=5m")
+    back_up("new")
+    site.until(lambda: site.transfers.running)
+    site.runs("restore", *names, "--yes", "--timeout=5m")
+    assert sorted(each.content for each in site.cloud.volumes.values()) == sorted(each.content for each in sources)
+    assert not site.cloud.snapshots and not site.violations
 
 
 def _at_every_effect(site, play):

@@ -75,7 +75,7 @@ def crd(resource: Resource) -> dict[str, Any]:
                 "singular": resource.kind.lower(),
                 "shortNames": [resource.short_name],
                 # Without the category: a thousand RecoveryPoints would hide the rest of `kubectl get cinderbank`.
-                **({"categories": [CATEGORY]} if resource.watched else {}),
+                **({"categories": [CATEGORY]} if resource.kind != "RecoveryPoint" else {}),
             },
             "versions": [
                 {

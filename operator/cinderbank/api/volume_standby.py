@@ -125,6 +125,8 @@ class Lease(ApiModel):
     """The backup that it writes."""
     stage: Literal["Writing", "Written", "Released"] = "Writing"
     """Writing, Written, or Released once the VolumeRestore may keep the volume."""
+    release_by: Time | None = Field(alias="releaseTime", default=None)
+    """When the volume is released even if its snapshot still exists."""
 
 
 class Refusal(ApiModel):
@@ -158,6 +160,19 @@ class Handover(ApiModel):
     """True if it was taken without the bank. The other volumes of its run then stay at that run."""
 
 
+class SourceProperties(ApiModel):
+    """Properties of the backed-up volume."""
+
+    volume_type: Word = ""
+    """Volume type at the original site."""
+    availability_zone: Word = ""
+    """Availability zone at the original site."""
+    bootable: bool = False
+    """True if a server can boot from the volume."""
+    tags: Annotated[dict[str, Word], Field(max_length=32)] = Field(default_factory=dict)
+    """The tags of its backups that describe its PVC and its encryption."""
+
+
 class VolumeState(StrEnum):
     FILLING = "Filling"
     CURRENT = "Current"
@@ -178,6 +193,8 @@ class StandbyVolume(ApiModel):
     """ID of the backed-up volume."""
     name: Word = ""
     """Name of the backed-up volume."""
+    properties: SourceProperties = Field(alias="sourceProperties", default_factory=SourceProperties)
+    """What a failover without the bank uses if the VolumeRestore of the last update was deleted."""
     state: VolumeState = VolumeState.FILLING
     """Filling, Current, Updating, Modified (possibly written by somebody else), InUse, Failed, HandingOver or UsedUp."""
     message: Word = ""

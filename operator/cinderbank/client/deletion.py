@@ -173,7 +173,9 @@ def _of_restore(restore: VolumeRestore, *, keeps_data: bool) -> Deletion:
     if has_failed(raw) or restore.spec.drill or restore.spec.dry_run:
         return Deletion(raw, "No volume changes.")
     if restore.spec.standby is StandbyMode.UPDATE:
-        return Deletion(raw, "Its standby repeats the update. Until then the volume cannot be taken without the bank.")
+        return Deletion(
+            raw, "Its standby repeats the update. Until then, a failover without the bank lacks the metadata."
+        )
     if restore.spec.on_delete is OnDelete.DELETE and not keeps_data and not restore.spec.source.undo_ref:
         return Deletion(raw, f"Volume {status.created_volume_id} is deleted, as spec.onDelete specifies.", erases=True)
     undo = " `rollback --undo` will no longer be possible." * swap.is_swap

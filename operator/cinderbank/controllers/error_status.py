@@ -23,6 +23,7 @@ from cinderbank.runs.retry import as_cinderbank_error
 
 log = logging.getLogger(__name__)
 
+NOT_RECONCILED = "the operator cannot reconcile this object, so its status may be outdated"
 OUTAGE = timedelta(seconds=20)
 """An error that may pass by itself is shown when it has lasted this long."""
 
@@ -57,7 +58,7 @@ class ErrorReporter:
 
     def _show(self, key: Key, error: CinderbankError) -> bool:
         context = self._context
-        message = redact(f"the operator cannot reconcile this object, so its status may be outdated: {error.message}")
+        message = redact(f"{NOT_RECONCILED}: {error.message}")
         ready, *others = (replace(each, message=each.message and message) for each in blocked(error))
         try:
             raw = find_object(context.api, key)  # the tick may have written to it

@@ -43,7 +43,7 @@ from cinderbank.kube.client import KubeApi
 from cinderbank.kube.objects import Key, Raw
 from cinderbank.kube.paths import events_path, namespace_path, secret_path
 from cinderbank.model import GROUP
-from cinderbank.ports.jobs import Jobs, RestoreTransfer, device_in, volume_in
+from cinderbank.ports.jobs import Jobs, RestoreTransfer, UpdateTransfer, device_in, volume_in
 from cinderbank.runs.pvc.interface import CSI_DRIVER
 from cinderbank.runs.retry import poll_seconds
 from cinderbank.stores.s3.web_identity import WebIdentity
@@ -333,7 +333,7 @@ class KubeJobs:
             secret = f"{self._name(key)}-{secrets.token_hex(4)}"
             body = self._job(key, access, template, secret)
             if device := device_in(request):
-                _add_device(body, device, writes=isinstance(request, RestoreTransfer))
+                _add_device(body, device, writes=isinstance(request, RestoreTransfer | UpdateTransfer))
             if volume_in(request):
                 access = replace(access, cloud=None)
             job = self._api.create(self._path("jobs"), body)

@@ -3,14 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import replace
 
 from cinderbank.api.view import BackupBank, VolumeRestore, VolumeStandby
+from cinderbank.api.volume_standby import Content, StandbyVolume
 from cinderbank.errors import Forbidden, SourceGone
-from cinderbank.facts import BackupId, VolumeId
+from cinderbank.facts import GIB, BackupId, VolumeId
 from cinderbank.kube.client import KubeApi
 from cinderbank.kube.objects import BACKUP_BANK, VOLUME_RESTORE, VOLUME_STANDBY
 from cinderbank.kube.paths import collection_path, object_path
+from cinderbank.lineage import CLAIM_NAME_TAG, CLAIM_NAMESPACE_TAG
 from cinderbank.ports.bank import BackupDescription
+from cinderbank.restore.standby_state import UNDESCRIBED_TAG
 from cinderbank.runs.intents import STANDBY_TAG
 
 
@@ -30,35 +34,54 @@ def standbys_of(api: KubeApi, namespace: str, bank_name: str) -> list[VolumeStan
 
 
 def recovery_points(api: KubeApi, namespace: str, bank_name: str, backup_id: str = "") -> Iterator[BackupDescription]:
-    """All of them, or those with this id. The VolumeRestore of the update that wrote a backup has its description."""
-    entries = (it for each in standbys_of(api, namespace, bank_name) for it in each.status.volumes if not it.handover)
-    names = {
-        it.restore for each in entries if (it := each.recovery_point) and it.restore and backup_id in ("", it.backup_id)
-    }
-    updates = (
-        (api.get(object_path(VOLUME_RESTORE, namespace, name)) for name in sorted(names))
-        if backup_id
-        else api.list_all(collection_path(VOLUME_RESTORE, namespace), STANDBY_TAG)
+    """All of them, or those with this id. The VolumeRestore of the update that wrote a backup has its full description."""
+    listed = () if backup_id else api.list_all(collection_path(VOLUME_RESTORE, namespace), STANDBY_TAG)
+    updates = {raw["metadata"]["name"]: raw for raw in listed}
+    for standby in standbys_of(api, namespace, bank_name):
+        for entry in standby.status.volumes:
+            point = entry.recovery_point
+            if point and not entry.handover and backup_id in ("", point.backup_id):
+                path = object_path(VOLUME_RESTORE, namespace, point.restore)
+                update = api.get(path) if backup_id and point.restore else updates.get(point.restore)
+                yield _with_details(_described(standby.spec.site, entry, point), VolumeRestore(update))
+
+
+def _described(site: str, entry: StandbyVolume, point: Content) -> BackupDescription:
+    namespace, _, claim = entry.source.partition("/")
+    of_claim = {CLAIM_NAMESPACE_TAG: namespace, CLAIM_NAME_TAG: claim} if claim else {}
+    return BackupDescription(
+        backup_id=BackupId(point.backup_id),
+        volume_id=VolumeId(entry.source_volume_id),
+        site=site,
+        size_bytes=point.size_gib * GIB,
+        backup_name="",
+        description="",
+        snapshot_at=point.snapshot_at,
+        content_hash=point.content_hash,
+        volume_name=entry.name,
+        volume_description="",
+        volume_type=entry.properties.volume_type,
+        availability_zone=entry.properties.availability_zone,
+        bootable=entry.properties.bootable,
+        volume_metadata={},
+        image_metadata={},
+        tags={**entry.properties.tags, **of_claim, UNDESCRIBED_TAG: "true"},
+        stored_bytes=0,
     )
-    for update in map(VolumeRestore, updates):
-        status, source = update.status, update.status.source
-        if update.metadata.name in names and source and status.standby and status.resolved:
-            yield BackupDescription(
-                backup_id=BackupId(status.resolved.backup_id),
-                volume_id=VolumeId(source.id),
-                site=status.resolved.site,
-                size_bytes=status.size_bytes or 0,
-                backup_name=status.standby.backup_name,
-                description="",
-                snapshot_at=status.resolved.snapshot_at,
-                content_hash=status.content_hash or "",
-                volume_name=source.name,
-                volume_description=source.description,
-                volume_type=source.volume_type,
-                availability_zone=source.availability_zone,
-                bootable=source.bootable,
-                volume_metadata=source.metadata,
-                image_metadata=source.image_metadata,
-                tags=status.standby.tags or {},
-                stored_bytes=0,
-            )
+
+
+def _with_details(found: BackupDescription, update: VolumeRestore) -> BackupDescription:
+    status, source = update.status, update.status.source
+    if not (source and status.standby) or status.backup_id != found.backup_id:
+        return found
+    return replace(
+        found,
+        volume_id=VolumeId(source.id),
+        size_bytes=status.size_bytes or found.size_bytes,
+        backup_name=status.standby.backup_name,
+        volume_name=source.name,
+        volume_description=source.description,
+        volume_metadata=source.metadata,
+        image_metadata=source.image_metadata,
+        tags=status.standby.tags or {},
+    )

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import replace
 
 from cinderbank.errors import CinderbankError, Unavailable
@@ -34,7 +34,7 @@ from cinderbank.restore.rules import next_step, with_updated_memory
 from cinderbank.restore.standby.observe import with_leased_volume, with_offer, with_offers
 from cinderbank.restore.standby.plan import has_backup
 from cinderbank.restore.standby.rules import is_waiting, may_need_no_job
-from cinderbank.restore.steps import OnDelete, RestoreMemory, RestoreObserved, RestoreRequest
+from cinderbank.restore.steps import OnDelete, PinBackup, RestoreMemory, RestoreObserved, RestoreRequest
 from cinderbank.restore.transport import ceph
 from cinderbank.restore.transport.registry import TRANSPORTS
 from cinderbank.restore.unfinished import with_own_volumes
@@ -51,6 +51,8 @@ from cinderbank.runs.state import Phase, Temporary, known
 from cinderbank.runs.steps import TickContext
 from cinderbank.runs.transport.device import device_temporaries, with_device
 from cinderbank.runs.transport.glance import failed_uploads, may_have_image
+
+_UNCHECKED = ChunksFound(0, 0, 0)
 
 
 def observe(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
@@ -101,6 +103,9 @@ def _observe_standby(seen: RestoreObserved, context: TickContext, *, cleaning: b
         if needs_job and not intents.has_created(seen.memory):
             seen = replace(seen, no_room=context.take_turn())
         if seen.no_room or (is_waiting(seen) and seen.memory.transport):
+            if intents.is_done(seen.memory, intents.PIN):
+                with suppress(CinderbankError):
+                    context.bank.heartbeat(seen.identity.uid)
             return seen
     return _observe_work(seen, context, cleaning=cleaning)
 
@@ -160,7 +165,16 @@ def _from_cloud(
 
 def _observe_plan(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
     """Everything that is checked before the backup is pinned."""
-    seen = with_claim(_observe_backup(seen, context), context)
+    seen = _with_claim_plan(with_claim(_observe_backup(seen, context), context), context)
+    if seen.found is None or seen.survey is None or seen.survey.chunks is not _UNCHECKED:
+        return seen
+    step, ready = next_step(seen), {each.name for each in seen.offers if has_backup(seen, each)}
+    if seen.request.needs_standby or not isinstance(step, PinBackup) or (step.standby and step.standby.name in ready):
+        return seen  # the time to list the chunks grows with the volume
+    return replace(seen, survey=replace(seen.survey, chunks=context.bank.find_chunks(seen.found.site, seen.backup_id)))
+
+
+def _with_claim_plan(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
     if seen.request.claim is None or seen.offered is None:
         return seen
     if seen.request.mode is ClaimMode.REPLACE:
@@ -235,13 +249,10 @@ def _observe_backup(seen: RestoreObserved, context: TickContext) -> RestoreObser
     seen = replace(seen, offered=Offered(cinder.volume_types(), cinder.availability_zones()))
     seen = with_offers(seen, context)
     if request.needs_standby:
-        return replace(seen, survey=Survey(None, ChunksFound(0, 0, 0)))
+        return replace(seen, survey=Survey(None, _UNCHECKED))
     if (request.salvage or request.drill) and not request.dry_run:
         return seen  # they read the backup even if it is known to be damaged
-    if any(has_backup(seen, each) and not each.refusal for each in seen.offers):
-        chunks = ChunksFound(0, 0, 0)  # the time to list them grows with the volume
-    else:
-        chunks = context.bank.find_chunks(description.site, description.backup_id)
+    chunks = _UNCHECKED if seen.offers else context.bank.find_chunks(description.site, description.backup_id)
     if not chunks.is_whole and context.bank.find(seen.backup_id, site, request.volume_id) is None:
         return replace(seen, found=None)  # it is not damaged: it was deleted in the meantime
     if not request.dry_run:

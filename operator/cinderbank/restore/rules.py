@@ -74,6 +74,7 @@ from cinderbank.restore.pvc.without_backup import empty, if_none, undo, unseen_u
 from cinderbank.restore.pvc_state import ClaimMode
 from cinderbank.restore.standby.plan import bytes_to_move, choose_offer, transport_for, use_of
 from cinderbank.restore.standby.rules import returning, standby_stage
+from cinderbank.restore.standby_state import UNDESCRIBED_TAG
 from cinderbank.restore.steps import (
     BEING_MADE,
     OnDelete,
@@ -165,7 +166,7 @@ def ended(o: RestoreObserved) -> Step | None:
     if outcome is None or not outcome.final:
         return None
     made = outcome.phase is Phase.COMPLETED and not (request.dry_run or request.drill)
-    may_be_bound = made or o.memory.swap is not None
+    may_be_bound = made or o.memory.swap is not None or keeps_volume(o)
     if step := late(
         o,
         lambda: (
@@ -381,6 +382,9 @@ def _warnings_of(found: BackupDescription, gib: int) -> Iterator[Warned]:
         yield from size_warnings(found.size_bytes, gib)
     if lacks := not_backed_up(found.tags):
         yield Warned(NOT_BACKED_UP, lacks)
+    if UNDESCRIBED_TAG in found.tags:
+        lacks = "metadata, image properties, and the labels and annotations of a PVC are not restored"
+        yield Warned(NOT_BACKED_UP, f"{lacks}, because the VolumeRestore of the standby's last update is gone")
 
 
 def transport(o: RestoreObserved) -> Step | None:

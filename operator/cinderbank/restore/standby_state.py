@@ -17,6 +17,8 @@ OWNER_TAG = f"{STANDBY_TAG}-owner"
 """Volume metadata: the uid of the VolumeStandby."""
 LEASE_TAG = f"{STANDBY_TAG}-lease"
 """Volume metadata: the uid of the only VolumeRestore that may write the volume."""
+UNDESCRIBED_TAG = f"{STANDBY_TAG}-undescribed"
+"""On a recovery point of which only the basic properties are known without the bank."""
 NEEDS_TRANSPORT = "StandbyNeedsTransport"
 UNAVAILABLE = "StandbyUnavailable"
 

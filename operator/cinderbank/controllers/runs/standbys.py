@@ -11,6 +11,7 @@ from cinderbank.api.view import VolumeStandby
 from cinderbank.api.volume_standby import Content, StandbyVolume, VolumeState
 from cinderbank.bank.catalog.selector import Point, choose
 from cinderbank.controllers.context.clients import Context
+from cinderbank.controllers.error_status import NOT_RECONCILED
 from cinderbank.controllers.runs.unavailable_bank import ClosedBank
 from cinderbank.errors import SourceGone
 from cinderbank.facts import BackupId, BackupSelector, Chosen, NoneChosen, Selection, VolumeId
@@ -61,7 +62,7 @@ class KubeStandbys:
         lease = entry.lease if entry.lease and entry.lease.uid == self.key.uid else None
         is_as_is = self.mode is StandbyMode.AS_IS
         content = entry.recovery_point if is_as_is and not lease else entry.content
-        refusal = next(self._refusals(standby, entry), "") if not lease or standby.holds("Accepted") is False else ""
+        refusal = _why_blocked(standby) or ("" if lease else next(self._refusals(standby, entry), ""))
         return Offer(
             name=standby.metadata.name,
             uid=standby.metadata.uid,
@@ -81,8 +82,8 @@ class KubeStandbys:
     def _refusals(self, standby: VolumeStandby, entry: StandbyVolume) -> Iterator[str]:
         if entry.handover:
             yield f"VolumeRestore {entry.handover.restore} has already taken it"
-        if standby.is_deleting or standby.holds("Accepted") is False:
-            yield standby.condition("Accepted").message or "that object is being deleted"
+        if standby.is_deleting:
+            yield "that object is being deleted"
         if not is_same_project(standby.status.project, self.project):
             yield "it is in another project"
         if entry.refusal and entry.refusal.uid == self.key.uid:
@@ -111,18 +112,21 @@ def _base(it: Content) -> Base:
     return Base(BackupId(it.backup_id), it.content_hash, it.size_gib, Transport(it.transport), it.updated_at, it.stamp)
 
 
+def _why_blocked(standby: VolumeStandby) -> str:
+    """A restore must not wait for a standby that can grant no lease until somebody corrects it."""
+    message = standby.condition("Stalled").message
+    return message if standby.holds("Accepted") is False or message.startswith(NOT_RECONCILED) else ""
+
+
 def _other_run(standby: VolumeStandby, entry: StandbyVolume) -> str:
     for other in standby.status.volumes:
         own, theirs = entry.recovery_point, other.recovery_point
-        if (
-            entry.target
-            and other.target
-            and entry.target.run == other.target.run
-            and own
-            and theirs
-            and own.run != theirs.run
-        ):
-            return f"{other.source} belongs with this volume, but has the backup of {theirs.snapshot_at:%FT%TZ}"
+        if entry.target and other.target and own and theirs and own.run != theirs.run:
+            policy = entry.target.run.partition("/")[0]
+            if other.target.run == entry.target.run or (
+                other.target.run.startswith(f"{policy}/") and policy not in ("set", "batch")
+            ):
+                return f"{other.source} belongs with this volume, but has the backup of {theirs.snapshot_at:%FT%TZ}"
     return ""
 
 

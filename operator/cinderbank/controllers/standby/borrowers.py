@@ -32,6 +32,7 @@ class Borrower:
     stage: StandbyStage
     lease: int
     has_started: bool
+    has_base: bool
     outcome: str
     is_deleting: bool
     problem: Warned | None
@@ -117,6 +118,7 @@ def _read(key: Key, raw: Raw) -> tuple[str, Borrower] | None:
         stage=use.stage,
         lease=use.lease,
         has_started=use.has_started,
+        has_base=use.has_base,
         outcome=outcome.phase if outcome else "",
         is_deleting=restore.is_deleting,
         problem=Warned(trouble.reason, trouble.message) if trouble and is_trouble else None,

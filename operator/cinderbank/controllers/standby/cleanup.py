@@ -9,7 +9,15 @@ from datetime import timedelta
 from cinderbank.api.view import time_of
 from cinderbank.api.volume_standby import StandbyVolume
 from cinderbank.controllers.standby.actions import Action, DeleteSnapshot, DeleteUpdate, DeleteVolume, Tag
-from cinderbank.controllers.standby.state import HEARTBEAT_TAG, TOKEN_TAG, Seen, changed, without_volume
+from cinderbank.controllers.standby.state import (
+    HEARTBEAT_TAG,
+    NAME_PREFIX,
+    RETAINED_TAG,
+    TOKEN_TAG,
+    Seen,
+    changed,
+    without_volume,
+)
 from cinderbank.facts import SnapshotFacts, VolumeFacts
 from cinderbank.model import kubernetes_time
 from cinderbank.restore.standby_state import OWNER_TAG
@@ -32,14 +40,14 @@ def without_leavers(entries: Sequence[StandbyVolume], seen: Seen) -> Iterator[St
 
 def garbage(entries: Sequence[StandbyVolume], seen: Seen) -> tuple[list[VolumeFacts], list[SnapshotFacts]]:
     """A volume with a token is deleted only if an entry says so: it may be a user's copy, or have lost its entry."""
-    used = {each.volume_id: each for each in entries}
+    used = {each.handover.volume_id if each.handover else each.volume_id: each for each in entries}
     obsolete = {volume_id for each in entries for volume_id in each.obsolete_volume_ids}
     awaited = {seen.cloud_name(each) for each in entries if not seen.is_leaving(each) and _may_create(each, seen)}
     volumes = [
         each
         for each in seen.owned.values()
         if each.id not in used and each.name not in awaited
-        if each.id in obsolete or (TOKEN_TAG not in each.metadata and each.name.startswith("cinderbank-standby-"))
+        if each.id in obsolete or (TOKEN_TAG not in each.metadata and each.name.startswith(NAME_PREFIX))
     ]
     snapshots = [
         each
@@ -70,7 +78,7 @@ def chores(entries: Sequence[StandbyVolume], seen: Seen) -> Iterator[Action]:
     for each in entries:
         volume = seen.volume(each)
         if volume and seen.is_leaving(each) and not each.lease and all(it.volume_id != volume.id for it in snapshots):
-            yield Tag(volume.id, {OWNER_TAG: ""})
+            yield Tag(volume.id, {OWNER_TAG: "", RETAINED_TAG: volume.updated_at})
 
 
 def _heartbeat(entries: Sequence[StandbyVolume], seen: Seen) -> Iterator[Tag]:

@@ -8,15 +8,17 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 
-from cinderbank.api.recovery_point import MAX_NAME, shown_text
-from cinderbank.api.volume_standby import Content, Handover, Lease, StandbyBackup, StandbyVolume
+from cinderbank.api.recovery_point import MAX_NAME, shown_tags, shown_text
+from cinderbank.api.volume_standby import Content, Handover, Lease, SourceProperties, StandbyBackup, StandbyVolume
 from cinderbank.controllers.standby.borrowers import Borrower
 from cinderbank.controllers.standby.runs import run_name
 from cinderbank.controllers.standby.state import Seen, changed, failed, is_same, without_volume
 from cinderbank.controllers.standby.survey import Survey
-from cinderbank.facts import VolumeFacts
+from cinderbank.facts import ENCRYPTION_TAG, VolumeFacts
+from cinderbank.ports.bank import BackupDescription
 from cinderbank.restore.standby_state import NEEDS_TRANSPORT, StandbyMode, StandbyStage
 from cinderbank.runs.intents import RESTORE_TAG
+from cinderbank.runs.rules import USELESS_SNAPSHOT
 
 UNSUPPORTED_SECONDS = 3600.0
 """Before another volume is created where one could not be used."""
@@ -37,7 +39,8 @@ def with_facts(entry: StandbyVolume, seen: Seen) -> StandbyVolume:
     if volume is None or entry.volume_id is None:
         # The holder of a lease may have moved the volume into the project of the nodes.
         return entry if entry.lease or entry.volume_id is None else without_volume(entry)
-    if not entry.lease and not any(each.id == entry.snapshot_id for each in seen.snapshots):
+    snapshot = next((each for each in seen.snapshots if each.id == entry.snapshot_id), None)
+    if snapshot.status in USELESS_SNAPSHOT if snapshot else not entry.lease:
         entry = changed(entry, snapshot_id=None)
     return with_volume(entry, volume)
 
@@ -52,9 +55,9 @@ def _with_lease(entry: StandbyVolume, lease: Lease, seen: Seen) -> StandbyVolume
     has_begun = holder is not None and holder.lease == entry.sequence
     if holder and volume and has_begun and (lease.stage, holder.stage) == ("Writing", StandbyStage.WRITTEN):
         lease = changed(lease, stage="Written")
+        if holder.foreign_bytes and holder.has_base and is_same(entry.recovery_point, entry.content):
+            entry = changed(entry, snapshot_id=None)  # the write has bypassed Cinder, so it may be in the snapshot
         entry = changed(entry, lease=lease, content=_written(entry, holder, volume), is_blank=False)
-        if holder.foreign_bytes and is_same(entry.recovery_point, entry.content):
-            entry = changed(entry, snapshot_id=None)  # it may have the foreign data
     if holder is not None and not holder.has_returned:
         return entry
     has_not_written = (
@@ -91,7 +94,8 @@ def _with_update(entry: StandbyVolume, seen: Seen) -> StandbyVolume:
         if entry.is_blank and problem.reason in _UNSUITABLE:
             entry = without_volume(entry, deletes=True)
             return failed(entry, problem.reason, problem.message, seen.now, UNSUPPORTED_SECONDS)
-        return failed(entry, problem.reason, problem.message, seen.now)
+        advice = f". To start again, delete volume {entry.volume_id}" if problem.reason in _UNSUITABLE else ""
+        return failed(entry, problem.reason, problem.message + advice, seen.now)
     if seen.is_verified(entry):
         return changed(entry, failure=None, failures=0)
     message = f"Cinder's record does not prove that only the update has attached volume {entry.volume_id}"
@@ -125,7 +129,7 @@ def with_recovery_points(entries: Sequence[StandbyVolume], seen: Seen) -> list[S
         others = [each for each in members if each.recovery_point and each not in taken]
         if all(seen.is_verified(each) and is_same(each.content, each.target) for each in members):
             moving |= {each.source for each in members}
-        elif not others or (seen.is_survey_new and not any(each.lease or seen.taker(each) for each in others)):
+        elif not others or (seen.is_survey_new and not any(_is_advancing(each, seen) for each in others)):
             moving |= {each.source for each in taken}  # the bank can still bring the others to the same run
     return [
         changed(each, recovery_point=each.content, snapshot_id=None)
@@ -135,6 +139,12 @@ def with_recovery_points(entries: Sequence[StandbyVolume], seen: Seen) -> list[S
         else each
         for each in entries
     ]
+
+
+def _is_advancing(entry: StandbyVolume, seen: Seen) -> bool:
+    """A failing update must not block a failover. A failing restore does, until it ends or is canceled."""
+    holder = seen.holder(entry)
+    return seen.taker(entry) is not None or (holder is not None and holder.problem is None)
 
 
 def is_written_for_handover(entry: StandbyVolume) -> bool:
@@ -150,19 +160,29 @@ def with_targets(entries: Sequence[StandbyVolume], seen: Seen, survey: Survey) -
     }
     for source, backup in survey.newest.items():
         names = {"source_volume_id": backup.volume_id, "name": shown_text(backup.volume_name, MAX_NAME)}
-        known[source] = changed(known.get(source) or StandbyVolume(source=source), **names)
+        known[source] = changed(
+            known.get(source) or StandbyVolume(source=source), properties=_properties(backup), **names
+        )
     busy = frozen(entries, seen) | {each.source for each in entries if each.update or each.lease}
     waiting = {run_name(backup) for source, backup in survey.targets.items() if source in busy}
     for source, backup in survey.targets.items():
         entry, taken_at = known[source], backup.snapshot_at.replace(microsecond=0)
         point = entry.recovery_point
         # If the bank has lost its newest backups, the standby may have the only copy of their data.
-        is_ahead = (
-            point is not None
-            and point.snapshot_at > taken_at
-            and (entry.snapshot_id or seen.is_at_recovery_point(entry))
-        )
+        is_ahead = point is not None and point.snapshot_at > taken_at
         target = StandbyBackup(backup_id=backup.backup_id, snapshotTime=taken_at, run=run_name(backup))
         if target.run not in waiting and not is_ahead and target != entry.target:
             known[source] = changed(entry, target=target, failure=None if entry.volume_id else entry.failure)
     return sorted(known.values(), key=lambda each: each.source)
+
+
+def _properties(backup: BackupDescription) -> SourceProperties:
+    tags = {
+        name: value for name, value in backup.tags.items() if name.startswith(("cinderbank.io/pvc-", ENCRYPTION_TAG))
+    }
+    return SourceProperties(
+        volume_type=shown_text(backup.volume_type, MAX_NAME),
+        availability_zone=shown_text(backup.availability_zone, MAX_NAME),
+        bootable=backup.bootable,
+        tags=shown_tags(tags),
+    )

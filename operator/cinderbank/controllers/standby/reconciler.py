@@ -14,7 +14,7 @@ from cinderbank.controllers.context.clouds import Cloud
 from cinderbank.controllers.context.orphans import PATIENCE
 from cinderbank.controllers.runs.standbys import is_same_project
 from cinderbank.controllers.standby import cleanup, progress, rules, status
-from cinderbank.controllers.standby.actions import Action, Create, CreateSnapshot, perform
+from cinderbank.controllers.standby.actions import Action, CloneSnapshot, Create, CreateSnapshot, perform
 from cinderbank.controllers.standby.borrowers import Borrowers
 from cinderbank.controllers.standby.placement import with_placements
 from cinderbank.controllers.standby.state import Seen, changed, failed, is_same, tag_of
@@ -268,7 +268,11 @@ class StandbyReconciler:
 
 
 def _after_error(entry: StandbyVolume, action: Action, error: CinderbankError, seen: Seen) -> StandbyVolume:
-    if isinstance(action, Create) and isinstance(error, Permanent | OverQuota):
+    # A clone waits for quota, which the deletion of other replaced volumes may free.
+    is_refused = isinstance(error, Permanent) or (
+        isinstance(error, OverQuota) and not isinstance(action, CloneSnapshot)
+    )
+    if isinstance(action, Create) and is_refused:
         is_unsupported = isinstance(action, CreateSnapshot) and isinstance(error, Unsupported | InvalidSpec | Forbidden)
         return rules.after_failure(entry, seen, "SnapshotFailed" if is_unsupported else error.reason, error.message)
     return failed(entry, error.reason, error.message, seen.now, SETTLE_SECONDS)

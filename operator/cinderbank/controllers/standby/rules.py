@@ -31,6 +31,8 @@ from cinderbank.controllers.standby.borrowers import Borrower
 from cinderbank.controllers.standby.progress import UNSUPPORTED_SECONDS, with_volume
 from cinderbank.controllers.standby.state import (
     HEARTBEAT_TAG,
+    NAME_PREFIX,
+    RETAINED_TAG,
     TOKEN_TAG,
     Seen,
     changed,
@@ -44,12 +46,14 @@ from cinderbank.facts import VolumeFacts, size_gib
 from cinderbank.model import kubernetes_time
 from cinderbank.restore.standby_state import LEASE_TAG, OWNER_TAG, StandbyMode
 from cinderbank.restore.steps import BEING_MADE
+from cinderbank.runs.intents import STANDBY_TAG
 from cinderbank.runs.state import known
 
 OWNER_SILENCE = timedelta(minutes=10)
 """After this time without a heartbeat, another VolumeStandby of the same name may adopt the volumes."""
 RECHECK_SECONDS = 30.0
 _MOST_COMPARISONS = 3
+_SNAPSHOT_PATIENCE = timedelta(minutes=10)
 
 
 def decide(entry: StandbyVolume, seen: Seen, *, is_frozen: bool) -> Decision:
@@ -64,8 +68,10 @@ def decide(entry: StandbyVolume, seen: Seen, *, is_frozen: bool) -> Decision:
         return _provide(entry, seen)
     if (token := seen.token(entry, volume.id)) and volume.metadata.get(TOKEN_TAG) != token:
         return entry, Tag(volume.id, {TOKEN_TAG: token})
-    if taker is not None:
+    if taker is not None and entry.has_snapshots:
         return _hand_over(changed(entry, update=None), volume, taker, seen)
+    if taker is not None:
+        return _snapshot(entry, volume, seen)
     if is_frozen or volume.status != "available":
         return changed(entry, update=None), None
     return _update(entry, volume, seen)
@@ -85,8 +91,11 @@ def _leased(entry: StandbyVolume, lease: Lease, seen: Seen, *, is_frozen: bool) 
         return refused(entry, holder, why) if entry.failures >= _MOST_COMPARISONS else entry
     if not is_same(entry.content, entry.recovery_point):
         return entry  # progress.with_recovery_points waits for the rest of the run
-    stage = "Written" if seen.snapshots_of(entry.volume_id) else "Released"
-    return changed(entry, snapshot_id=None, lease=changed(lease, stage=stage))
+    # Some back ends rewrite the volume while they delete a snapshot, so it should not be attached meanwhile.
+    release_by = lease.release_by or seen.now.replace(microsecond=0) + _SNAPSHOT_PATIENCE
+    waits = seen.now < release_by and any("error" not in each.status for each in seen.snapshots_of(entry.volume_id))
+    lease = changed(lease, stage=lease.stage if waits else "Released", release_by=release_by)
+    return changed(entry, snapshot_id=None, lease=lease)
 
 
 def made_for(entry: StandbyVolume, seen: Seen) -> VolumeFacts | None:
@@ -96,8 +105,17 @@ def made_for(entry: StandbyVolume, seen: Seen) -> VolumeFacts | None:
 
 
 def adoptable(entry: StandbyVolume, seen: Seen) -> VolumeFacts | None:
-    """The volume that an earlier or another VolumeStandby of this name has kept for the source."""
-    candidates = (each for each in seen.volumes.values() if each.id not in entry.obsolete_volume_ids)
+    """The volume that an earlier or another VolumeStandby of this name has kept for the source, unless somebody may
+    have begun to use it."""
+    candidates = (
+        each
+        for each in seen.volumes.values()
+        if each.id not in entry.obsolete_volume_ids
+        and each.name.startswith(NAME_PREFIX)
+        and STANDBY_TAG in each.metadata
+        if each.metadata.get(OWNER_TAG)
+        or (each.metadata.get(RETAINED_TAG), each.status) == (each.updated_at, "available")
+    )
     return next((each for each in candidates if each.metadata.get(TOKEN_TAG, "") == seen.token(entry, each.id)), None)
 
 
@@ -121,13 +139,17 @@ def _provide(entry: StandbyVolume, seen: Seen) -> Decision:
 
 
 def _adopt(entry: StandbyVolume, volume: VolumeFacts, seen: Seen) -> Decision:
-    """Nothing is known of its content, so the first update compares all of it."""
+    """Nothing is known of its content, so the first update compares all of it. Its snapshot stays until then: it
+    may have the only consistent state."""
     if volume.id in seen.owned:
         # Only the actual type and zone count, unless the cloud's default was asked for.
         own = {
             "requested_type": entry.requested_type and volume.volume_type,
             "requested_zone": entry.requested_zone and volume.availability_zone,
         }
+        own["snapshot_id"] = next(
+            (each.id for each in seen.snapshots_of(volume.id) if each.status == "available"), None
+        )
         return changed(with_volume(entry, volume), has_snapshots=True, failure=None, **own), None
     owner = volume.metadata.get(OWNER_TAG)
     beats = (
@@ -188,19 +210,14 @@ def _clone(entry: StandbyVolume, volume: VolumeFacts, taker: Borrower, seen: See
 
 
 def _grant(entry: StandbyVolume, volume: VolumeFacts, restore: Borrower, seen: Seen) -> Decision:
-    leaves_point = seen.is_at_recovery_point(entry) and known(entry.content).backup_id != restore.backup_id
-    if any(
-        each.id != entry.snapshot_id and each.name != seen.cloud_name(entry)
-        for each in seen.snapshots_of(volume.id)
-        if "error" not in each.status
-    ):
-        return entry, None  # some back ends rewrite the volume while they delete a snapshot
-    if leaves_point and entry.snapshot_id is None:
+    writes = not (seen.is_verified(entry) and known(entry.content).backup_id == restore.backup_id)
+    others = [each for each in seen.snapshots_of(volume.id) if each.id != entry.snapshot_id]
+    if writes and any(entry.is_blank or each.status == "deleting" for each in others):
+        return entry, None
+    if writes and _is_worth_a_snapshot(entry, seen) and entry.snapshot_id is None:
         return _snapshot(entry, volume, seen)
-    if any(
-        each.id != entry.snapshot_id and each.name == seen.cloud_name(entry) for each in seen.snapshots_of(volume.id)
-    ):
-        return changed(entry, sequence=entry.sequence + 1), None  # it was requested for another restore
+    if writes and any(each.status == "creating" for each in others):
+        return entry, None
     if volume.metadata.get(LEASE_TAG) != restore.key.uid:
         return entry, Tag(volume.id, {LEASE_TAG: restore.key.uid})
     about = {
@@ -212,6 +229,11 @@ def _grant(entry: StandbyVolume, volume: VolumeFacts, restore: Borrower, seen: S
     return changed(entry, lease=Lease.read(about, "lease"), sequence=entry.sequence + 1, failure=None), None
 
 
+def _is_worth_a_snapshot(entry: StandbyVolume, seen: Seen) -> bool:
+    is_adopted = not (entry.is_blank or entry.content or entry.recovery_point)
+    return is_adopted or seen.is_at_recovery_point(entry)
+
+
 def _snapshot(entry: StandbyVolume, volume: VolumeFacts, seen: Seen) -> Decision:
     name = seen.cloud_name(entry)
     found = next((each for each in seen.snapshots_of(volume.id) if each.name == name), None)
@@ -219,7 +241,7 @@ def _snapshot(entry: StandbyVolume, volume: VolumeFacts, seen: Seen) -> Decision
         return entry, None if found else CreateSnapshot(name, entry.source, volume.id)
     if found.status != "available":
         return after_failure(entry, seen, "SnapshotFailed", _failure_of("snapshot", found.id, found.status)), None
-    snapshot_id = found.id if seen.is_at_recovery_point(entry) else None
+    snapshot_id = found.id if _is_worth_a_snapshot(entry, seen) else None
     return changed(entry, has_snapshots=True, snapshot_id=snapshot_id, sequence=entry.sequence + 1), None
 
 

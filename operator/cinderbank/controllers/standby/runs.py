@@ -1,12 +1,12 @@
 """Selects the sources of a standby, and the newest complete run of each. Pure functions.
 
 The bank does not say how many backups a run has, except for a set. So a run counts as complete once it has every volume of
-the run before it. A volume that has missed two runs in a row no longer holds the others back, unless they form a set.
+the two runs before it. A volume that has missed two runs in a row no longer holds the others back, unless they form a set.
 """
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
+from collections import Counter, defaultdict, deque
 from collections.abc import Collection, Iterable, Mapping, Sequence
 
 from cinderbank import lineage
@@ -49,12 +49,12 @@ def newest_complete(backups: Sequence[BackupDescription], sources: Collection[st
         if (source := source_name(each)) in sources:
             runs[run_name(each)][source] = each
     chosen: dict[str, BackupDescription] = {}
-    last_of_policy: dict[str, Run] = {}
+    last_of_policy: dict[str, deque[Run]] = defaultdict(lambda: deque(maxlen=2))
     last_of_source: dict[str, str] = {}
     for name, run in runs.items():
         if policy := _policy(name):
-            expected = set(last_of_policy.get(policy, ()))
-            last_of_policy[policy] = run
+            expected = {each for earlier in last_of_policy[policy] for each in earlier}
+            last_of_policy[policy].append(run)
         else:
             expected = {other for each in run if each in last_of_source for other in runs[last_of_source[each]]}
         # Manual backups of some volumes do not separate those of a policy.

@@ -26,6 +26,9 @@ TOKEN_TAG = f"{STANDBY_TAG}-token"
 """Binds a volume to its bank, standby and source. A copy of the volume, or of its metadata, has no valid one."""
 HEARTBEAT_TAG = f"{STANDBY_TAG}-heartbeat"
 """When the owner was last alive. The bank cannot tell that, because it may be read-only."""
+RETAINED_TAG = f"{STANDBY_TAG}-retained"
+"""Cinder's `updated_at` when the owner let go of the volume. If it has changed since, the volume may be in use."""
+NAME_PREFIX = "cinderbank-standby-"
 _RETRY = BackoffCurve(15, 3600)
 
 _M = TypeVar("_M", bound=ApiModel)
@@ -66,7 +69,8 @@ class Seen:
 
     @cached_property
     def owned(self) -> Mapping[str, VolumeFacts]:
-        return {each.id: each for each in self.volumes.values() if each.metadata.get(OWNER_TAG) == self.key.uid}
+        tags = {STANDBY_TAG: tag_of(self.key), OWNER_TAG: self.key.uid}.items()
+        return {each.id: each for each in self.volumes.values() if tags <= each.metadata.items()}
 
     @cached_property
     def updates(self) -> Mapping[str, Borrower]:
@@ -104,8 +108,7 @@ class Seen:
 
     def can_fail_over(self, entry: StandbyVolume) -> bool:
         """True if the recovery point can be handed over without the bank."""
-        is_described = entry.recovery_point is not None and entry.recovery_point.restore in self.updates
-        return is_described and (entry.snapshot_id is not None or self.is_at_recovery_point(entry))
+        return entry.recovery_point is not None and (entry.snapshot_id is not None or self.is_at_recovery_point(entry))
 
     def is_due(self, entry: StandbyVolume) -> bool:
         """True if the volume may be created or updated now."""
@@ -122,7 +125,7 @@ class Seen:
         return f"{self.key.name[:40].rstrip('-.')}-{digest(self.key.uid, entry.source)[:10]}-{entry.sequence}"
 
     def cloud_name(self, entry: StandbyVolume) -> str:
-        return f"cinderbank-standby-{self.name(entry)}"
+        return NAME_PREFIX + self.name(entry)
 
 
 def refused(entry: StandbyVolume, restore: Borrower, why: str) -> StandbyVolume:
@@ -137,7 +140,7 @@ def failed(entry: StandbyVolume, reason: str, message: str, now: datetime, secon
 
 
 def without_volume(entry: StandbyVolume, *, deletes: bool = False) -> StandbyVolume:
-    kept = ("source", "source_volume_id", "name", "target", "failure", "failures", "refusal")
+    kept = ("source", "source_volume_id", "name", "properties", "target", "failure", "failures", "refusal")
     obsolete = (*entry.obsolete_volume_ids, *([entry.volume_id] if deletes and entry.volume_id else []))
     values = {name: getattr(entry, name) for name in kept}
     return StandbyVolume(**values, sequence=entry.sequence + 1, obsoleteVolumeIDs=obsolete[-64:])

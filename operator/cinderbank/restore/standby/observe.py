@@ -9,7 +9,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from cinderbank.facts import TransferSucceeded, VolumeFacts
-from cinderbank.restore.standby.steps import OWN_CHANGES
+from cinderbank.restore.standby.steps import OWN_CHANGES, may_have_job
 from cinderbank.restore.standby_state import LEASE_TAG, OWNER_TAG, StandbyMode, Standbys, StandbyStage, StandbyUse
 from cinderbank.restore.steps import RestoreContext, RestoreMemory, RestoreObserved
 from cinderbank.runs import intents
@@ -47,7 +47,7 @@ def with_leased_volume(seen: RestoreObserved, context: TickContext) -> RestoreOb
     volumes = [
         each
         for each in found.volumes
-        if (each.id, each.metadata.get(OWNER_TAG)) in offered
+        if ((each.id, each.metadata.get(OWNER_TAG)) in offered and intents.STANDBY_TAG in each.metadata)
         or (not offered and intents.is_for(memory, intents.VOLUME, each.id))
     ]
     seen, use = replace(found, volumes=seen.volumes, leased=next(iter(volumes), None)), known(memory.standby)
@@ -64,7 +64,7 @@ def with_leased_volume(seen: RestoreObserved, context: TickContext) -> RestoreOb
 
 
 def _watched(use: StandbyUse, memory: RestoreMemory, volume: VolumeFacts, gap_seconds: float) -> StandbyUse:
-    attaches = use.has_started and memory.transport is Transport.DEVICE
+    attaches = may_have_job(memory) and memory.transport is Transport.DEVICE
     if attaches and not use.attachment_id:
         use = replace(use, attachment_id=next(iter(volume.attachment_ids), ""))
     is_ours = gap_seconds <= LONGEST_GAP_SECONDS and (attaches or any(intents.find(memory, it) for it in OWN_CHANGES))

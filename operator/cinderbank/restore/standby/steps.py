@@ -26,6 +26,12 @@ def _with(memory: RestoreMemory, **changes: Any) -> RestoreMemory:
     return replace(memory, standby=replace(known(memory.standby), **changes))
 
 
+def may_have_job(memory: RestoreMemory) -> bool:
+    """False before the first start, and after one that was refused for lack of a slot."""
+    error = memory.current_error
+    return known(memory.standby).has_started and not (error and error.reason == NO_TRANSFER_SLOT)
+
+
 def _without_volume(memory: RestoreMemory) -> RestoreMemory:
     for step in (intents.VOLUME, intents.WRITTEN, intents.TRANSFER, *OWN_CHANGES):
         memory = intents.drop(memory, step)
@@ -70,12 +76,9 @@ class StartUpdate(Effect):
     offer: Offer
 
     def begun(self, memory: Any, now: datetime) -> Any:
-        use, error = memory.standby, memory.current_error
         # An interrupted job may have repaired the chunks that showed a foreign write, and not the others.
-        is_repeat = use.has_started and not (error and error.reason == NO_TRANSFER_SLOT)
-        memory = _with(
-            memory, has_started=True, has_base=use.has_base and not is_repeat, is_untouched=True, attachment_id=""
-        )
+        has_base = memory.standby.has_base and not may_have_job(memory)
+        memory = _with(memory, has_started=True, has_base=has_base, is_untouched=True, attachment_id="")
         memory = Effect.begun(self, intents.drop(memory, EXTEND), now)
         return intents.answered(memory, self.intent, self.target.volume_id)
 
