@@ -234,7 +234,7 @@ class Operator:
         self._informer.start()
         self._claim_watches.start(self._stop)
         for namespace in self._settings.namespaces or (None,):
-            watch = StandbyWatch(self._context.api, namespace, self._on_event)
+            watch = StandbyWatch(self._context.api, namespace, self._on_event, self._namespaces.is_lost)
             threading.Thread(target=watch.run, args=(self._stop,), name="standbys", daemon=True).start()
         self._workers.start()
         self._resync.start()

@@ -21,9 +21,12 @@ log = logging.getLogger(__name__)
 class StandbyWatch(ListWatch):
     """Of one namespace, or with None of all. It may miss a deletion, which the next tick of the object finds."""
 
-    def __init__(self, api: KubeApi, namespace: str | None, on_event: Callable[[bool, Raw], None]) -> None:
+    def __init__(
+        self, api: KubeApi, namespace: str | None, on_event: Callable[[bool, Raw], None], is_lost: Callable[[str], bool]
+    ) -> None:
+        """`is_lost` is true for a namespace that is not served at all, which has its own warning."""
         super().__init__(api, collection_path(VOLUME_STANDBY, namespace), WATCH_SECONDS)
-        self._on_event = on_event
+        self._namespace, self._on_event, self._is_lost = namespace, on_event, is_lost
         self._is_refused = False
 
     def _list(self) -> str:
@@ -43,7 +46,7 @@ class StandbyWatch(ListWatch):
         self._version = None
         if not isinstance(error, CinderbankError):
             log.error("restarting the watch of VolumeStandbys", exc_info=error)
-        elif error.status_code in (403, 404) and not self._is_refused:
+        elif error.status_code in (403, 404) and not (self._is_refused or self._is_lost(self._namespace or "")):
             self._is_refused = True
             log.warning("VolumeStandbys are not served until their CRD and RBAC rules are applied: %s", error.message)
         return FAILED_SECONDS
