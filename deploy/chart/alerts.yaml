@@ -80,6 +80,33 @@ groups:
       summary: A restore drill of VolumeBackupPolicy {{ $labels.namespace }}/{{ $labels.name }} did not succeed.
       runbook: docs/alerts.md#cinderbankdrillfailed
 
+  - alert: CinderbankStandbyLagging
+    expr: |
+      min without (instance, pod) (last_over_time(cinderbank_standby_lag_seconds[10m]))
+        > max without (instance, pod) (last_over_time(cinderbank_standby_max_lag_seconds[10m]))
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: The data of VolumeStandby {{ $labels.namespace }}/{{ $labels.name }} is older than its maximum lag.
+      runbook: docs/alerts.md#cinderbankstandbylagging
+
+  - alert: CinderbankStandbyNotReady
+    # During its first fill a standby has no lag. It then counts only if it existed a day ago and was not Ready since.
+    expr: |
+      max without (instance, pod) (last_over_time(cinderbank_standby_ready[10m])) == 0
+        and (
+          max without (instance, pod) (last_over_time(cinderbank_standby_lag_seconds[10m]))
+          or (
+            max without (instance, pod) (last_over_time(cinderbank_standby_ready[1h] offset 86400s))
+            and max without (instance, pod) (max_over_time(cinderbank_standby_ready[24h])) == 0
+          )
+        )
+    for: 1h
+    labels: {severity: warning}
+    annotations:
+      summary: VolumeStandby {{ $labels.namespace }}/{{ $labels.name }} is not ready for a failover.
+      runbook: docs/alerts.md#cinderbankstandbynotready
+
   - alert: CinderbankChangeMissed
     expr: sum without (instance, pod) (increase(cinderbank_missed_changes_total[3h])) > 0
     for: 1m

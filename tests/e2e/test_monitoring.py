@@ -264,6 +264,59 @@ def test_drills_name_a_missing_volume_type(alert: Alert, monitored: Monitored, h
     alert.clears()
 
 
+@pytest.fixture
+def standby(stage: Stage, monitored: Monitored, home: Namespace, tmp_path: Path) -> Iterator[Object]:
+    """The manifest of a standby for the backups of this namespace. Its volume is in site A's cloud, which has Ceph."""
+    site, settings = stage.site("a"), monitored.operator.settings
+    home.secret("recovery", {"clouds.yaml": site.cloud.clouds_yaml})
+    write_client_files(site, tmp_path)
+    cluster = {**cluster_entry(site, "rig", home.name), "directory": str(tmp_path)}
+    spec = {
+        "bankRef": {"name": NAME},
+        "site": home.run("get", "bank", NAME, "-o", "jsonpath={.spec.site}"),
+        "cloudCredentialsRef": {**CREDENTIALS, "secretName": "recovery"},
+        "interval": "5s",
+        "deletionPolicy": "Delete",
+    }
+    settings["CINDERBANK_CEPH_CLUSTERS"] = json.dumps([cluster])
+    try:
+        monitored.restart()
+        yield {"apiVersion": GROUP, "kind": "VolumeStandby", "metadata": {"name": NAME}, "spec": spec}
+        home.run("delete", "vsb", "--all", "--timeout=200s")
+    finally:
+        del settings["CINDERBANK_CEPH_CLUSTERS"]
+        monitored.restart()
+
+
+@scenario("CinderbankStandbyLagging")
+def test_a_standby_gets_no_new_backup(alert: Alert, monitored: Monitored, home: Namespace, standby: Object) -> None:
+    back_up(home, monitored.volume_id)
+    home.apply(standby)
+    wait_for(home, "vsb", "Ready")
+    patch(home, "vsb", maxLag="3m")
+    alert.fires(showing="StandbyLagging")
+    back_up(home, monitored.volume_id, "second")
+    alert.clears()
+
+
+@scenario("CinderbankStandbyNotReady")
+def test_a_standby_volume_is_attached(
+    alert: Alert, stage: Stage, monitored: Monitored, home: Namespace, standby: Object
+) -> None:
+    back_up(home, monitored.volume_id)
+    home.apply(standby)
+    wait_for(home, "vsb", "Ready")
+    alert.clears()  # the fill may take longer than the shortened day
+    cloud = stage.site("a").cloud
+    volume_id = home.run("get", "vsb", NAME, "-o", "jsonpath={.status.volumes[0].volumeID}")
+    cloud.attach(volume_id)
+    try:
+        alert.fires(showing="StandbyInUse")
+    finally:
+        cloud.detach(volume_id)
+    alert.clears()
+
+
 @scenario("CinderbankChangeMissed")
 def test_the_stamps_are_wrong(
     alert: Alert, stage: Stage, monitored: Monitored, home: Namespace, tmp_path: Path
@@ -329,13 +382,15 @@ def test_a_version_has_a_bug(alert: Alert, monitored: Monitored, home: Namespace
 
 
 @pytest.mark.nightly
-def test_every_query_of_the_dashboard_has_data(monitored: Monitored, home: Namespace) -> None:
-    """With a policy and a bank that are well and have no alert, and another bank that has one."""
+def test_every_query_of_the_dashboard_has_data(monitored: Monitored, home: Namespace, standby: Object) -> None:
+    """With a policy, a standby and a bank that are well and have no alert, and another bank that has one."""
     monitored.restart()  # the first backup after a start must be counted too
     prometheus, started = monitored.prometheus, time.time()
     home.apply(monitored.site.bank("broken", prefix=home.name, bucket="no-such-bucket"))
     home.apply(policy(monitored.volume_id, rpo="24h", drill={}))
     wait_for(home, "vbp", "Drilled")
+    home.apply(standby)
+    wait_for(home, "vsb", "Ready")
     add_second_bank(monitored.site, home)
     wait_for(home, "bank", "Copied")
     check(home, "all")

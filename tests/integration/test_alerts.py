@@ -19,6 +19,7 @@ from tests.stage.required import required_rig
 
 BANK = 'namespace="shop",name="main"'
 POLICY = 'namespace="shop",name="nightly"'
+STANDBY = 'namespace="shop",name="site-a"'
 A, B = 'instance="a",pod="a"', 'instance="b",pod="b"'
 DAY = 24 * 60
 
@@ -132,6 +133,41 @@ CASES: dict[str, tuple[str, str, dict[str, str], dict[int, bool]]] = {
         POLICY,
         {f"cinderbank_policy_drilled{{{POLICY},{A}}}": "1x9 0x599 1x9"},
         {300: False, 500: True, 611: False},
+    ),
+    "a standby falls behind, another replica takes over, and it catches up": (
+        "CinderbankStandbyLagging",
+        STANDBY,
+        {
+            f"cinderbank_standby_lag_seconds{{{STANDBY},{A}}}": "0+60x89 stale",
+            f"cinderbank_standby_max_lag_seconds{{{STANDBY},{A}}}": "3600x89 stale",
+            f"cinderbank_standby_lag_seconds{{{STANDBY},{B}}}": "_x94 5640+60x25 600+60x9",
+            f"cinderbank_standby_max_lag_seconds{{{STANDBY},{B}}}": "_x94 3600x35",
+        },
+        {70: False, 80: True, 92: True, 96: True, 115: True, 121: False},
+    ),
+    "a standby is filled for hours; later it has a short repair, and a long problem": (
+        "CinderbankStandbyNotReady",
+        STANDBY,
+        {
+            f"cinderbank_standby_ready{{{STANDBY},{A}}}": "0x199 1x9 0x29 1x9 0x99 1x9",
+            f"cinderbank_standby_lag_seconds{{{STANDBY},{A}}}": "_x200 0+60x159",
+        },
+        {195: False, 235: False, 300: False, 320: True, 351: False},
+    ),
+    "the first fill of a standby takes more than a day": (
+        "CinderbankStandbyNotReady",
+        STANDBY,
+        {f"cinderbank_standby_ready{{{STANDBY},{A}}}": f"0x{DAY + 120} 1x30"},
+        {DAY - 10: False, DAY + 100: True, DAY + 140: False},
+    ),
+    "an old standby is used up, or is created again": (
+        "CinderbankStandbyNotReady",
+        STANDBY,
+        {
+            f"cinderbank_standby_ready{{{STANDBY},{A}}}": f"1x{DAY} 0x{DAY + 120}",
+            f"cinderbank_standby_lag_seconds{{{STANDBY},{A}}}": f"600x{DAY} stale",
+        },
+        {DAY + 200: False, 2 * DAY + 100: True},
     ),
     "a single change is missed, and the operator restarts": (
         "CinderbankChangeMissed",
