@@ -70,7 +70,7 @@ rules:
   verbs: ["get"]
 - apiGroups: ["apiextensions.k8s.io"]  # the same for a CRD (with only a RoleBinding, API discovery is used instead)
   resources: ["customresourcedefinitions"]
-  resourceNames: ["volumebackups.cinderbank.io", "volumerestores.cinderbank.io"]
+  resourceNames: ["volumebackups.cinderbank.io", "volumerestores.cinderbank.io", "volumestandbys.cinderbank.io"]
   verbs: ["get"]
 - apiGroups: ["events.k8s.io"]
   resources: ["events"]
@@ -7565,7 +7565,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 021a8e05524025d2
+    cinderbank.io/schema-hash: 0a707eedeb783166
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -7579,6 +7579,8 @@ spec:
     singular: volumestandby
     shortNames:
     - vsb
+    categories:
+    - cinderbank
   versions:
   - name: v1alpha1
     served: true
@@ -7950,6 +7952,29 @@ spec:
                       description: Name of the backed-up volume.
                       type: string
                       maxLength: 1024
+                    sourceProperties:
+                      description: What a failover without the bank uses if the VolumeRestore of the last
+                        update was deleted.
+                      type: object
+                      properties:
+                        volumeType:
+                          description: Volume type at the original site.
+                          type: string
+                          maxLength: 1024
+                        availabilityZone:
+                          description: Availability zone at the original site.
+                          type: string
+                          maxLength: 1024
+                        bootable:
+                          description: True if a server can boot from the volume.
+                          type: boolean
+                        tags:
+                          description: The tags of its backups that describe its PVC and its encryption.
+                          type: object
+                          additionalProperties:
+                            type: string
+                            maxLength: 1024
+                          maxProperties: 32
                     state:
                       description: Filling, Current, Updating, Modified (possibly written by somebody
                         else), InUse, Failed, HandingOver or UsedUp.
@@ -8180,6 +8205,10 @@ spec:
                           - Writing
                           - Written
                           - Released
+                        releaseTime:
+                          description: When the volume is released even if its snapshot still exists.
+                          type: string
+                          format: date-time
                     handover:
                       description: Set once a restore has taken the volume.
                       type: object

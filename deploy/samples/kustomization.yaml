@@ -12,3 +12,4 @@ resources:
 - claim-backup.yaml
 - claim-restore.yaml
 - claim-filled.yaml
+- standby.yaml

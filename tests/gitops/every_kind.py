@@ -16,6 +16,7 @@ from tests.gitops.recorded_checks import record_checks
 from tests.gitops.recorded_points import record_points
 from tests.gitops.recorded_policies import record_policies
 from tests.gitops.recorded_runs import record_backups, record_restores
+from tests.gitops.recorded_standbys import record_standbys
 
 RECORDERS: dict[str, Callable[[], Iterator[Recorded]]] = {
     "VolumeBackup": record_backups,
@@ -24,6 +25,7 @@ RECORDERS: dict[str, Callable[[], Iterator[Recorded]]] = {
     "BackupBank": record_banks,
     "BankCheck": record_checks,
     "RecoveryPoint": record_points,
+    "VolumeStandby": record_standbys,
 }
 
 NEVER = {"VolumeBackup": {"CreatingVolume", "Comparing"}, "VolumeRestore": {"Snapshotting", "Cloning", "Committing"}}

@@ -37,13 +37,13 @@ def may(cluster: Cluster, user: str, verb: str, resource: str, namespace: str) -
     return bool(answer["status"]["allowed"])
 
 
-KINDS = [f"{GROUP}/{resource.plural}" for resource in RESOURCES if resource.watched]
+KINDS = [f"{GROUP}/{resource.plural}" for resource in RESOURCES if resource.kind != "RecoveryPoint"]
 MIRROR = f"{GROUP}/recoverypoints"
 BACKUPS = f"{GROUP}/volumebackups"
 CHANGED = (BACKUPS, f"{GROUP}/volumerestores")
 """In their finalizers, and what a policy cancels or gives up."""
-PATCHED = (*CHANGED, f"{GROUP}/volumebackuppolicies")
-"""Version 0.1.0 leaves a finalizer on a policy."""
+PATCHED = (*CHANGED, f"{GROUP}/volumebackuppolicies", f"{GROUP}/volumestandbys")
+"""A standby has a finalizer, and version 0.1.0 leaves one on a policy."""
 MADE = (*CHANGED, f"{GROUP}/bankchecks")
 """By policies and by the maintenance of a bank."""
 

@@ -40,7 +40,7 @@ rules:
   verbs: ["get"]
 - apiGroups: ["apiextensions.k8s.io"]  # the same for a CRD (with only a RoleBinding, API discovery is used instead)
   resources: ["customresourcedefinitions"]
-  resourceNames: ["volumebackups.cinderbank.io", "volumerestores.cinderbank.io"]
+  resourceNames: ["volumebackups.cinderbank.io", "volumerestores.cinderbank.io", "volumestandbys.cinderbank.io"]
   verbs: ["get"]
 - apiGroups: ["events.k8s.io"]
   resources: ["events"]

@@ -168,8 +168,8 @@ def test_an_operator_of_single_namespaces_gets_no_right_to_all_claims_or_pods() 
 
 def test_rules_name_our_kinds() -> None:
     """What is watched and worked on has the same rights everywhere; what is mirrored has its own."""
-    worked_on = {resource.plural for resource in RESOURCES if resource.watched}
-    mirrored = {resource.plural for resource in RESOURCES if not resource.watched}
+    mirrored = {"recoverypoints"}
+    worked_on = {resource.plural for resource in RESOURCES} - mirrored
     found = [
         {name.split("/")[0] for name in rule["resources"]}
         for rule in OPERATOR_RULES
@@ -177,7 +177,14 @@ def test_rules_name_our_kinds() -> None:
     ]
     changed = {"volumebackups", "volumerestores"}
     made = {*changed, "bankchecks"}
-    assert found == [worked_on, {*changed, "volumebackuppolicies"}, made, worked_on, mirrored, mirrored]
+    assert found == [
+        worked_on,
+        {*changed, "volumebackuppolicies", "volumestandbys"},
+        made,
+        worked_on,
+        mirrored,
+        mirrored,
+    ]
 
 
 def test_users_write_neither_status_nor_mirrors() -> None:

@@ -43,3 +43,8 @@ spec:
     inProgress: *inProgress
     failed: *failed
     current: *current
+  - apiVersion: cinderbank.io/v1alpha1
+    kind: VolumeStandby
+    inProgress: *inProgress
+    failed: *failed
+    current: *current
