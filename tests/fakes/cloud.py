@@ -55,6 +55,8 @@ class Volume:
     told_on_error: tuple[str, str] | None = ("VOLUME_VOLUME_001_003", "no weighed backends")
     encryption: VolumeEncryption | None = None
 
+    changes = attachments = 0  # the stored runs of earlier releases lack them
+
     def __setattr__(self, name, value):
         """Counts the changes that Cinder's updated_at shows, and the attachments."""
         own = vars(self)

@@ -51,6 +51,8 @@ class WatchedKube(FakeKube):
         """Of each version: the collection and the event."""
         self.refused: dict[str, int] = {}
         """The HTTP status for each new request, by namespace. A watch that is open continues, as a real one does."""
+        self.refused_plurals: dict[str, int] = {}
+        """The same, by the plural of a kind."""
 
     def put(self, path: str, body: Mapping[str, Any]) -> Object:
         return self._tell("ADDED", path, super().put(path, body))
@@ -91,7 +93,8 @@ class _Handler(BaseHTTPRequestHandler):
         url = urlsplit(self.path)
         query = dict(parse_qsl(url.query))
         body = self.rfile.read(int(self.headers.get("Content-Length") or 0))
-        if status := self.kube.refused.get(url.path.partition("/namespaces/")[2].partition("/")[0]):
+        of_kind = next(filter(None, map(self.kube.refused_plurals.get, url.path.split("/"))), None)
+        if status := self.kube.refused.get(url.path.partition("/namespaces/")[2].partition("/")[0], of_kind):
             self._send(status, json.dumps({"kind": "Status", "code": status, "message": "refused"}))
             return
         if "watch" in query:

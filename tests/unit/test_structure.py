@@ -75,12 +75,15 @@ def reasons_in_code() -> set[str]:
     nodes = [node for path in SOURCES for node in ast.walk(ast.parse(path.read_text()))]
     place: dict[str, int] = {}
     constants: dict[str, str] = {}
+    members: dict[str, str] = {}  # of classes, which neither NAME nor module.NAME refers to
+    in_classes = {line for node in nodes if isinstance(node, ast.ClassDef) for line in node.body}
     for node in nodes:
         if "reason" in (words := parameters(node)):
             assert isinstance(node, ast.FunctionDef | ast.ClassDef)
             place[node.name] = words.index("reason")
         if isinstance(node, ast.Assign) and isinstance(node.value, ast.Constant):
-            constants |= {named(target): str(node.value.value) for target in node.targets}
+            scope = members if node in in_classes else constants
+            scope |= {named(target): str(node.value.value) for target in node.targets}
     given: list[ast.expr] = []
     for node in nodes:
         if isinstance(node, ast.Call):
@@ -91,6 +94,10 @@ def reasons_in_code() -> set[str]:
             given.append(node.value)
     found = {
         str(value.value) if isinstance(value, ast.Constant) else constants.get(named(value), "") for value in given
+    }
+    modules = {path.stem for path in SOURCES}
+    found |= {
+        members.get(it.attr, "") for it in given if isinstance(it, ast.Attribute) and named(it.value) not in modules
     }
     # "None" is the reason that a call without one is given.
     return {reason for reason in found - {"None"} if re.fullmatch("[A-Z][A-Za-z]*[a-z]", reason)}

@@ -128,6 +128,7 @@ def test_every_kind_is_reachable_by_short_name_and_category() -> None:
         "BackupBank": ["bank"],
         "RecoveryPoint": ["rp"],
         "BankCheck": ["bchk"],
+        "VolumeStandby": ["vsb"],
     }
     without = {kind for kind, found in names.items() if found.get("categories") != ["cinderbank"]}
     assert without == {"RecoveryPoint"}

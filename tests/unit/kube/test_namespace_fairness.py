@@ -15,7 +15,7 @@ import pytest
 
 from cinderbank.app import Operator
 from cinderbank.config import Settings
-from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_BACKUP_POLICY
+from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_BACKUP_POLICY, VOLUME_STANDBY
 from cinderbank.kube.paths import collection_path, secret_path
 from cinderbank.metrics import GAUGES
 from tests.fakes.kube import FakeKube, Object
@@ -135,4 +135,5 @@ def test_a_start_spreads_what_rests_after_an_error(cluster: Cluster, operator: O
 def test_a_scrape_has_every_gauge(operator: Operator) -> None:
     policy = {"namespace": "team", "name": "daily", "uid": "1"}
     operator._context.inventory.see({"kind": VOLUME_BACKUP_POLICY, "metadata": policy})
+    operator._context.inventory.see({"kind": VOLUME_STANDBY, "metadata": policy | {"uid": "2"}})
     assert operator._gauges().keys() == GAUGES.keys()

@@ -150,6 +150,9 @@ ROWS = {
     "schedule": Row(
         f"--claims app=db --name nightly {CLUSTER}", "nightly", lambda world: world.objects("volumebackuppolicies")
     ),
+    "standby": Row(
+        f"--all-volumes --site far {CLUSTER}", "standby/far", lambda world: "far" in world.objects("volumestandbys")
+    ),
     "delete": Row(
         f"backup/failed --yes {CLUSTER}", "deleted", lambda world: "failed" not in world.objects("volumebackups")
     ),
