@@ -47,6 +47,7 @@ nav:
   - Restore individual files: files.md
   - Roll back a StatefulSet: rollback.md
   - Disaster recovery: disaster-recovery.md
+  - Warm standby: standby.md
   - Recover databases: databases.md
   - Failback: failback.md
   - Recover from ransomware: stolen-keys.md
@@ -89,6 +90,7 @@ nav:
     - PVCs: reference/pvcs.md
     - Rollback: reference/rollback.md
     - Disaster recovery and failback: reference/recovery.md
+    - Warm standby: reference/standby.md
     - Transports: reference/transports.md
     - Timeouts and queues: reference/timeouts.md
   - Banks:
@@ -153,3 +155,4 @@ nav:
     - adr/0046-diverged-volumes.md
     - adr/0047-layout-and-compatibility.md
     - adr/0048-ceph-object-versions.md
+    - adr/0049-warm-standby.md
