@@ -5,7 +5,7 @@ import random
 from functools import partial
 from itertools import count
 
-from cinderbank.errors import Unavailable
+from cinderbank.errors import OutcomeUnknown, Unavailable
 from cinderbank.facts import JobFailed
 from cinderbank.kube.paths import object_path
 from cinderbank.runs.intents import is_temporary
@@ -341,8 +341,7 @@ def an_adoption_keeps_the_snapshots_of_an_interrupted_update(shop):
     _half_updated(shop, site)
     site.kube.remove(STANDBY)
     site.until(lambda: STANDBY not in site.kube.objects)
-    site.runs(*CREATE, code=1)
-    site.run(MINUTE)
+    assert "team/wal: no answer" in site.runs(*CREATE, "--timeout=40m", code=1).text
     assert sorted(each.content for each in site.cloud.snapshots.values()) == _data("second")
     site.transfers.failure_of = lambda request: None
     _synced(site, "third")
@@ -416,6 +415,16 @@ def a_restore_does_not_wait_for_a_standby_that_cannot_be_reconciled(shop):
 
     in_fork(partial(check, interval="often"))
     check(cloudCredentialsRef={"secretName": "missing"})
+
+
+def an_outage_is_waited_for_and_a_lost_answer_leaves_nothing(shop):
+    site = RecoverySite(shop.team, "Device")
+    for verb in ("create_volume", "create_snapshot", "add_metadata", "delete_snapshot", "start_job"):
+        site.faults.fail_next(verb, Unavailable("no connection"))
+        site.faults.fail_next(verb, OutcomeUnknown("no answer"), when="after")
+    site.runs(*CREATE)
+    assert not site.faults._failures and not site.cloud.snapshots
+    assert site.fail_over() == _data("second") and len(site.cloud.volumes) == 2
 
 
 def a_data_source_takes_the_volumes(shop):

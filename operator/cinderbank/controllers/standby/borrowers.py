@@ -36,6 +36,7 @@ class Borrower:
     outcome: str
     is_deleting: bool
     problem: Warned | None
+    is_stalled: bool
     backup_id: str
     snapshot_at: datetime | None
     content_hash: str
@@ -122,6 +123,7 @@ def _read(key: Key, raw: Raw) -> tuple[str, Borrower] | None:
         outcome=outcome.phase if outcome else "",
         is_deleting=restore.is_deleting,
         problem=Warned(trouble.reason, trouble.message) if trouble and is_trouble else None,
+        is_stalled=restore.holds("Stalled") is True,
         backup_id=status.backup_id or "",
         snapshot_at=status.snapshot_taken_at,
         content_hash=status.content_hash or "",

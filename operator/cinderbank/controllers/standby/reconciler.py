@@ -76,10 +76,9 @@ class StandbyReconciler:
     def reconcile(self, key: Key, raw: Raw) -> float | None:
         """Runs one tick; returns the seconds until the next one. Raises InvalidSpec if spec or status cannot be read."""
         context, standby = self._context, VolumeStandby(raw)
-        if FINALIZER not in raw["metadata"].get("finalizers", ()):
-            if standby.is_deleting:
-                return None
-            raw = add_finalizer(context.api, raw)
+        has_finalizer = FINALIZER in raw["metadata"].get("finalizers", ())
+        if standby.is_deleting and not has_finalizer:
+            return None
         spec, before = (
             VolumeStandbySpec.read(raw.get("spec"), "spec"),
             VolumeStandbyStatus.read(raw.get("status"), "status"),
@@ -104,7 +103,7 @@ class StandbyReconciler:
             accepted = Condition("Accepted", "False" if is_lasting else "Unknown", error.reason, error.message)
             self._write(raw, before, (*blocked(error), accepted))
             return context.retry_seconds
-        return self._tick(raw, before, seen, cloud)
+        return self._tick(raw if has_finalizer else add_finalizer(context.api, raw), before, seen, cloud)
 
     def _release(self, raw: Raw) -> float | None:
         remove_finalizer(self._context.api, raw)

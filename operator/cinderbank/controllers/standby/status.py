@@ -18,6 +18,7 @@ from cinderbank.runs.transport.device import ATTACHED
 
 MODIFIED = "StandbyModified"
 _STALLED = (VolumeState.USED_UP, VolumeState.FAILED, VolumeState.IN_USE)
+_PASSING = ("Conflict", "KubernetesUnavailable", "OutcomeUnknown", "Unavailable")
 _State = tuple[VolumeState, str, str]
 """With the reason of Ready, and a message."""
 
@@ -135,11 +136,13 @@ def _obstacles(
         for it in entries
         if it.state not in (VolumeState.CURRENT, VolumeState.UPDATING) or not seen.can_fail_over(it)
     ]
-    for entry in sorted(unready, key=lambda each: each.state not in _STALLED):
-        state, reason, message = _state(entry, seen)
+    for entry in sorted(unready, key=lambda each: (not _needs_person(each, seen), each.state not in _STALLED)):
+        _, reason, message = _state(entry, seen)
         more = f" ({len(unready)} of {len(entries)} volumes are not ready)" if len(unready) > 1 else ""
         label = entry.source if "/" in entry.source else entry.name or entry.source
-        yield (stalled if state in _STALLED else reconciling)(reason or "Updating", f"{label}: {message}{more}")
+        yield (stalled if _needs_person(entry, seen) else reconciling)(
+            reason or "Updating", f"{label}: {message}{more}"
+        )
     if seen.survey and seen.survey.unreadable:
         yield stalled(seen.survey.unreadable.reason, seen.survey.unreadable.message)
     if (missing := _unmatched(entries, seen)) or not entries:
@@ -151,6 +154,12 @@ def _obstacles(
     if oldest and limit and seen.now - oldest > parse_duration(limit, "spec.maxLag"):
         message = f"the oldest recovery point, of {kubernetes_time(oldest)}, is older than spec.maxLag ({limit})"
         yield stalled("StandbyLagging", f"{message}; check the backups at site {seen.spec.site}")
+
+
+def _needs_person(entry: StandbyVolume, seen: Seen) -> bool:
+    state, reason, _ = _state(entry, seen)
+    update = seen.updates.get(entry.update or "")
+    return update.is_stalled if update and update.problem else state in _STALLED and reason not in _PASSING
 
 
 def _unmatched(entries: Sequence[StandbyVolume], seen: Seen) -> list[str]:
