@@ -258,8 +258,9 @@ def test_the_operator_and_its_jobs_are_killed_in_an_update_and_a_handover(sites)
                 sites.operator.start()
             return is_done(started)
 
+        started = start()  # a plan reads chunks too, so they are held only after it
+        sites.wait(lambda it: all(each["state"] != "Current" for each in it["status"]["volumes"]))
         with sites.gate.holding(Hold("GET", "chunks/", passing=1)) as hold:
-            started = start()
             until(has_ended, 2 * LIMIT_SECONDS, "the end")
         assert "job" in seen and next(kills) >= 2
         return started

@@ -91,7 +91,7 @@ class DirectJobs(Jobs):
 
 
 class RecoverySite(OtherSite):
-    job_runner, job_seconds = DirectJobs, 4
+    job_runner, job_seconds, exact_seconds = DirectJobs, 4, 60 * MINUTE
 
     def __init__(self, team, transport, rng=None):
         directory = configured_cluster(team.site.folder / "ceph", KEYSTONE).directory

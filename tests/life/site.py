@@ -223,7 +223,7 @@ class OnFakes(Operator):
         if may_doze and key.kind not in RUNS and (seconds or 0) >= MINUTE / 2:
             self.dozing[key] = self.site.clock.seconds + seconds
             seconds = max(seconds, min(DOZE_SECONDS, self.site.seconds_to_run(key)))
-        if key.kind in RUNS and (seconds or 0) >= 1 and (held := self._seconds_in_stage(key)) > 2 * MINUTE:
+        if key.kind in RUNS and (seconds or 0) >= 1 and (held := self._seconds_in_stage(key)) > self.site.exact_seconds:
             seconds = max(seconds, min(held, HOUR / 2))  # for the same reason
         self._queue.done(key, seconds)
         self.site.on_tick(key)
@@ -235,6 +235,8 @@ class OnFakes(Operator):
 
 class Site:
     settings, job_runner = SETTINGS, Jobs
+    exact_seconds = 2 * MINUTE
+    """A run that stays longer in one stage is polled less often than it asks for."""
 
     def __init__(self, clock, rng, folder, is_served=True):
         """With `is_served`, commands reach this cluster."""
