@@ -45,7 +45,8 @@ def shops(stage, tmp_path):
         def follow(block):
             print(block, shell(f"exec 2>&1\n{block}", at_b.folder, first.home.kubectl, program, **variables))
 
-        second.home.run("delete", "bank", "--all", "--all-namespaces")  # the runbook restores from every one
+        for bank in second.home.items("bank", "--all-namespaces"):  # the runbook restores from every one
+            b.namespace(bank["metadata"]["namespace"]).delete("bank", bank["metadata"]["name"])
         first.helm("install")
         first.wait_until_up()
         first.databases[0].sql(TABLE)
