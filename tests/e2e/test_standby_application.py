@@ -111,4 +111,5 @@ def test_after_the_loss_of_a_the_pods_at_b_have_every_committed_row(stage, shops
         assert second.volumes() == ready and second.databases[0].rows()[:committed] == [*range(1, committed + 1)]
         assert condition(second.home.get("vsb", "site-a"), "Ready")["reason"] == "UsedUp"
     finally:
+        up()
         up(only=("devices",))
