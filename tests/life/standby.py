@@ -152,6 +152,15 @@ def an_attachment_while_the_operator_is_down_is_not_taken_for_ours(shop):
     assert site.fail_over() == _data("third")
 
 
+def an_attachment_during_a_ceph_job_voids_its_stamp(shop):
+    site = _ready(shop, "Ceph")
+    _back_up(shop)
+    site.until(lambda: len(site.transfers.running) == 2)
+    site.tamper(site.volumes()[0])
+    _synced(site, "third")
+    assert [each.compared_all for each in site.transfers.results] == [False, False, True]
+
+
 def a_volume_in_use_is_not_taken(shop):
     site = _ready(shop)
     volume = site.volumes()[0]

@@ -129,6 +129,6 @@ def _read(key: Key, raw: Raw) -> tuple[str, Borrower] | None:
         content_hash=status.content_hash or "",
         transport=status.transport or "",
         updated_at=use.updated_at if use.is_untouched and use.stage is StandbyStage.WRITTEN else "",
-        stamp=result.stamp,
+        stamp=result.stamp if use.is_untouched else "",  # without RBD's exclusive lock it may cover a foreign write
         foreign_bytes=result.foreign_bytes,
     )
