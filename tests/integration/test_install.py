@@ -29,7 +29,7 @@ REPOSITORY = "registry.example.org/cinderbank"
 IMAGE = f"{REPOSITORY}:{installed_version()}"
 _, WITH_HELM, WITH_KUBECTL, _, UNINSTALL = blocks("docs/getting-started.md")
 OUR_SET = re.compile(
-    r"cinderbank (init|backup|restore|rollback|retry|schedule) [^`\n]*|--set (FIELD|target\.|transport=)"
+    r"cinderbank (init|backup|restore|rollback|retry|schedule|standby) [^`\n]*|--set (FIELD|target\.|transport=)"
 )
 VALUES = sorted({each for text in DOCS for each in re.findall(r"--set ('[^']+'|[^\s`]+)", OUR_SET.sub("", text))})
 

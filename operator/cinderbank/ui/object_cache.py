@@ -210,6 +210,8 @@ class Collection(ListWatch):
         self.current_at = 0.0
         """When the items were last known to be current; 0 before the first complete list."""
         self.error: Exception | None = None
+        self.is_served = True
+        """False if the CRDs or the user's Role are older than this kind. The state then leaves it out."""
 
     def follow(self) -> None:
         """Lists and watches until the process ends."""
@@ -234,7 +236,7 @@ class Collection(ListWatch):
             if not self.current_at or not page["metadata"].get("continue"):
                 self.items, self.everywhere, self.error = found, everywhere, None
                 self.changes += 1
-        self.current_at = time.time()
+        self.current_at, self.is_served = time.time(), True
         return str(page["metadata"]["resourceVersion"])
 
     def _on_change(self, change: str, raw: Raw) -> None:
@@ -249,8 +251,8 @@ class Collection(ListWatch):
             self.current_at = time.time()
             return RETRY_SECONDS
         self._version, is_forbidden = None, isinstance(error, Forbidden)
-        if not self._is_watching and not self.items and isinstance(error, unserved(self.kind)):
-            self.current_at, self.error = time.time(), None
+        self.is_served = self._is_watching or bool(self.items) or not isinstance(error, unserved(self.kind))
+        if not self.is_served:
             return RETRY_SECONDS + FORBIDDEN_RETRY_SECONDS
         # An expired watch is no outage, and neither is a user who may only list.
         if not (self._is_watching and isinstance(error, SourceGone | Forbidden)):
@@ -280,7 +282,8 @@ class ObjectCache:
 
     def state(self) -> Raw:
         """Says how complete and how current the items are."""
-        allowed = [each for each in self._collections if not isinstance(each.error, Forbidden)]
+        served = [each for each in self._collections if each.is_served]
+        allowed = [each for each in served if not isinstance(each.error, Forbidden)]
         failing = [(each.current_at, error) for each in allowed if (error := each.error)]
         everywhere = any(each.everywhere for each in allowed)
         return {
@@ -291,12 +294,12 @@ class ObjectCache:
             "objects": sum(len(each.items) for each in allowed),
             "outage": _outage(failing[0][1]) if failing else None,
             "currentAt": min((since for since, _ in failing), default=None),
-            "forbidden": list(self._missing_rights(allowed, everywhere)),
+            "forbidden": list(self._missing_rights(served, allowed, everywhere)),
         }
 
-    def _missing_rights(self, allowed: list[Collection], everywhere: bool) -> Iterator[str]:
+    def _missing_rights(self, served: list[Collection], allowed: list[Collection], everywhere: bool) -> Iterator[str]:
         namespace = self._cluster.namespace
-        if kinds := ", ".join(PLURALS[each.kind] for each in self._collections if each not in allowed):
+        if kinds := ", ".join(PLURALS[each.kind] for each in served if each not in allowed):
             yield (
                 f"You may not list {kinds} in namespace {namespace}, so the lists are incomplete. Ask for the"
                 " ClusterRole `cinderbank-view` there, or run `cinderbank ui --namespace NAME`."

@@ -59,7 +59,10 @@ def test_the_web_ui_has_an_empty_list_and_no_error(kube, everywhere):
     api, _ = connect_as_user("kubeconfig", None)
     standbys = Collection(Cluster(api, "shop"), VOLUME_STANDBY, everywhere=everywhere)
     assert standbys.run_once() >= FORBIDDEN_RETRY_SECONDS
-    assert standbys.current_at and (standbys.error, standbys.items) == (None, {})
+    assert (standbys.is_served, standbys.error, standbys.items) == (False, None, {})
+    kube.refused_plurals.clear()
+    standbys._list()
+    assert standbys.is_served
 
 
 def test_a_restore_completes(kube):
