@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import re
 from dataclasses import replace
 from pathlib import Path
 
@@ -158,10 +157,8 @@ def test_a_part_replaces_only_its_own_results(tmp_path: Path) -> None:
 
 
 def test_the_page_in_docs_is_written_from_the_results_beside_it() -> None:
-    """A new part need not be on the page until it has results."""
-    docs, not_run = CLONE / "docs", re.compile(r"#+ .*\n\nThis part has not been run: .*\n\n")
-    page, expected = (docs / "benchmarks.md").read_text(), report.markdown(report.read(docs))
-    assert not_run.sub("", page) == not_run.sub("", expected), "run `make bench PARTS=report`"
+    docs = CLONE / "docs"
+    assert (docs / "benchmarks.md").read_text() == report.markdown(report.read(docs)), "run `make bench PARTS=report`"
 
 
 def test_the_other_team_is_compared_with_itself_alone() -> None:
