@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 0a707eedeb783166
+    cinderbank.io/schema-hash: 0e9a77b0c3db9830
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -602,6 +602,11 @@ spec:
                       type: string
                       maxLength: 64
                       pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
+                    busySinceTime:
+                      description: Since when Cinder has been creating the volume, or creating or deleting
+                        a snapshot of it.
+                      type: string
+                      format: date-time
                     update:
                       description: Name of the VolumeRestore of the current update.
                       type: string

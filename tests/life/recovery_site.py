@@ -174,12 +174,15 @@ class RecoverySite(OtherSite):
         self.runs("restore", "--all-pvcs", f"--site={SITE}", "--yes", "--wait", "--timeout=20m", *options)
         return self.start_application()
 
-    def start_application(self):
-        """Also checks that nothing but its volumes is left."""
+    def mount_volumes(self):
         self.team.policies = {}
         self.team.sync(fills=False)
         self.until(lambda: len(self.plane.mounted) == 2, step=5)
-        volumes = [self.team.volume_of(disk) for disk in self.team.of("db")]
+        return [self.team.volume_of(disk) for disk in self.team.of("db")]
+
+    def start_application(self):
+        """Also checks that nothing but its volumes is left."""
+        volumes = self.mount_volumes()
 
         def is_clean():
             kept = {each.id for each in volumes} | {each.volume_id for each in self.standby.status.volumes}

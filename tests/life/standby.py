@@ -5,6 +5,7 @@ import random
 from functools import partial
 from itertools import count
 
+from cinderbank.api.view import VolumeRestore
 from cinderbank.errors import OutcomeUnknown, Unavailable
 from cinderbank.facts import JobFailed
 from cinderbank.kube.paths import object_path
@@ -388,6 +389,64 @@ def a_stuck_snapshot_and_a_failing_update_block_no_failover(shop):
     site.runs("restore", "--pvc=data-db-0", "--yes", "--wait", "--timeout=2m")
     assert site.team.volume_of(shop.disks[0]) is volume and volume.content == "data-db-0 third"
     assert site.standby.holds("CleanedUp") is False
+
+
+def a_stuck_snapshot_is_reported_and_delays_a_failover_by_minutes(shop):
+    site = _ready(shop)
+    ids = [*site.cloud.volumes]
+
+    def restores(text, *options):
+        site.runs("restore", "--all-pvcs", "--yes", "--wait", "--timeout=15m", *options)
+        volumes = site.mount_volumes()
+        assert [each.content for each in volumes] == _data(text)
+        return [each.id in ids for each in volumes]
+
+    def reported_until_reset():
+        site.run(12 * MINUTE)
+        assert site.reason() == "SnapshotTimeout" and site.standby.holds("Stalled")
+        site.cloud.snapshot_seconds = site.cloud.delete_seconds = 1
+        for each in site.cloud.snapshots.values():
+            each.status, each.next = "error", []
+        _synced(site, "fourth")
+        assert not site.cloud.snapshots
+
+    def creates_new_volumes():
+        assert restores("fourth") == [False, False]
+
+    def check(delay, status, text):
+        setattr(site.cloud, delay, 1000 * 24 * 60 * MINUTE)
+        _back_up(shop)
+        site.until(lambda: [each.status for each in site.cloud.snapshots.values()] == [status] * 2)
+        _back_up(shop, "fourth")
+        in_fork(reported_until_reset)
+        in_fork(creates_new_volumes)
+        assert restores(text, AS_IS) == [True, True]
+
+    in_fork(partial(check, "snapshot_seconds", "creating", "second"))
+    check("delete_seconds", "deleting", "third")
+
+
+def a_stuck_volume_is_reported(shop):
+    site = RecoverySite(shop.team, "Device")
+    site.cloud.becomes = lambda kind, usual: "creating" if kind == "volume" else usual
+    site.runs(*CREATE, "--timeout=20m", code=1)
+    assert site.reason() == "VolumeTimeout" and len(site.cloud.volumes) == 2
+
+
+def a_stuck_clone_stalls_the_restore_until_it_ends(shop):
+    site = _ready(shop)
+    _half_updated(shop, site)
+    site.lose_the_bank()
+    site.cloud.clone_seconds = 25 * MINUTE
+    site.runs("restore", "--all-pvcs", "--yes", AS_IS)
+    site.run(22 * MINUTE)
+
+    def restores():
+        return [VolumeRestore(raw) for raw in site.all("VolumeRestore") if raw["spec"].get("standby") == "AsIs"]
+
+    assert ["is creating" in each.condition("Stalled").message for each in restores()] == [True, True]
+    site.until(lambda: all(each.condition("Ready").reason == "WaitingForClaim" for each in restores()))
+    assert site.start_application() == _data("second")
 
 
 def an_attachment_during_the_wait_for_a_job_slot_is_not_taken_for_ours(shop):

@@ -219,6 +219,8 @@ class StandbyVolume(ApiModel):
     """The backup that was last written to the volume. Unset if that write was interrupted."""
     snapshot_id: CloudID | None = None
     """The snapshot that preserves the recovery point during an update."""
+    busy_since: Time | None = Field(alias="busySinceTime", default=None)
+    """Since when Cinder has been creating the volume, or creating or deleting a snapshot of it."""
     update: Word | None = None
     """Name of the VolumeRestore of the current update."""
     lease: Lease | None = None

@@ -161,7 +161,7 @@ class Wait(Step):
     reason: str
     message: str
     lacks_timeout: bool = field(default=False, compare=False)
-    """True if the timeout that goes with this reason (`runs.wait_limits.WORK`) does not apply."""
+    """True if the wait counts as a delay, although its reason is in `runs.wait_limits.WORK` or `QUEUES`."""
 
     def perform(self, o: Observed, context: Offline, memory: M) -> M:
         return memory

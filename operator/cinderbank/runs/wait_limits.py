@@ -144,7 +144,8 @@ def _found(memory: Memory, o: Observed, step: Step | None, error: CinderbankErro
         return working if is_over or _is_new(o.memory, step) else before
     if step.reason in WORK and not step.lacks_timeout:
         return working
-    return Delay(DelayState.QUEUED if step.reason in QUEUES else DelayState.WAITING, step.reason, step.message, o.now)
+    is_queued = step.reason in QUEUES and not step.lacks_timeout
+    return Delay(DelayState.QUEUED if is_queued else DelayState.WAITING, step.reason, step.message, o.now)
 
 
 def _is_on_trial(before: Delay | None, o: Observed) -> bool:

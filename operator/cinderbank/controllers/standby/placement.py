@@ -12,7 +12,7 @@ from cinderbank.controllers.context.ceph import ceph_keys
 from cinderbank.controllers.context.clients import Context
 from cinderbank.controllers.context.clouds import Cloud
 from cinderbank.controllers.runs.devices import KubeDevices
-from cinderbank.controllers.standby.rules import adoptable, made_for
+from cinderbank.controllers.standby.rules import adoptable
 from cinderbank.controllers.standby.state import Seen
 from cinderbank.errors import CinderbankError, Forbidden, InvalidSpec, Permanent, Unsupported
 from cinderbank.facts import ENCRYPTION_TAG, size_gib
@@ -32,7 +32,7 @@ from cinderbank.runs.transport.ceph import ENCRYPTED
 
 def with_placements(entries: Sequence[StandbyVolume], seen: Seen, context: Context, cloud: Cloud) -> Seen:
     """Adds `placements`. The quota must have room for all missing volumes, and for one snapshot of every volume."""
-    missing = [each for each in entries if not each.volume_id and seen.is_due(each) and not made_for(each, seen)]
+    missing = [each for each in entries if not each.volume_id and seen.is_due(each) and not seen.made_for(each)]
     if not missing:
         return seen
     found: dict[str, Placement | CinderbankError] = {}

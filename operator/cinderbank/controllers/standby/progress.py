@@ -28,6 +28,7 @@ _UNSUITABLE = (NEEDS_TRANSPORT, "VolumeNotEncrypted", "EncryptionDiffers")
 def with_facts(entry: StandbyVolume, seen: Seen) -> StandbyVolume:
     """The entry with the state of its volume, its snapshot and its restores."""
     entry = changed(entry, obsolete_volume_ids=tuple(each for each in entry.obsolete_volume_ids if each in seen.owned))
+    entry = changed(entry, busy_since=seen.unfinished(entry) and (entry.busy_since or seen.now.replace(microsecond=0)))
     if entry.handover is not None:
         return entry if entry.handover.volume_id in seen.volumes else without_volume(entry)
     found, volume, lease = seen.volumes.get(entry.volume_id or ""), seen.volume(entry), entry.lease

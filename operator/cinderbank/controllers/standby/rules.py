@@ -30,6 +30,7 @@ from cinderbank.controllers.standby.actions import (
 from cinderbank.controllers.standby.borrowers import Borrower
 from cinderbank.controllers.standby.progress import UNSUPPORTED_SECONDS, with_volume
 from cinderbank.controllers.standby.state import (
+    CINDER_PATIENCE,
     HEARTBEAT_TAG,
     NAME_PREFIX,
     RETAINED_TAG,
@@ -53,7 +54,6 @@ OWNER_SILENCE = timedelta(minutes=10)
 """After this time without a heartbeat, another VolumeStandby of the same name may adopt the volumes."""
 RECHECK_SECONDS = 30.0
 _MOST_COMPARISONS = 3
-_SNAPSHOT_PATIENCE = timedelta(minutes=10)
 
 
 def decide(entry: StandbyVolume, seen: Seen, *, is_frozen: bool) -> Decision:
@@ -68,6 +68,8 @@ def decide(entry: StandbyVolume, seen: Seen, *, is_frozen: bool) -> Decision:
         return _provide(entry, seen)
     if (token := seen.token(entry, volume.id)) and volume.metadata.get(TOKEN_TAG) != token:
         return entry, Tag(volume.id, {TOKEN_TAG: token})
+    if taker and taker.mode is not StandbyMode.AS_IS and _writes(entry, taker, seen) and (late := seen.overdue(entry)):
+        return refused(entry, taker, late.message), None
     if taker is not None and entry.has_snapshots:
         return _hand_over(changed(entry, update=None), volume, taker, seen)
     if taker is not None:
@@ -92,16 +94,10 @@ def _leased(entry: StandbyVolume, lease: Lease, seen: Seen, *, is_frozen: bool) 
     if not is_same(entry.content, entry.recovery_point):
         return entry  # progress.with_recovery_points waits for the rest of the run
     # Some back ends rewrite the volume while they delete a snapshot, so it should not be attached meanwhile.
-    release_by = lease.release_by or seen.now.replace(microsecond=0) + _SNAPSHOT_PATIENCE
+    release_by = lease.release_by or (entry.busy_since or seen.now.replace(microsecond=0)) + CINDER_PATIENCE
     waits = seen.now < release_by and any("error" not in each.status for each in seen.snapshots_of(entry.volume_id))
     lease = changed(lease, stage=lease.stage if waits else "Released", release_by=release_by)
     return changed(entry, snapshot_id=None, lease=lease)
-
-
-def made_for(entry: StandbyVolume, seen: Seen) -> VolumeFacts | None:
-    """The volume that was requested for this entry, and is not recorded in it yet."""
-    name = seen.cloud_name(entry)
-    return next((each for each in seen.owned.values() if each.name == name and TOKEN_TAG not in each.metadata), None)
 
 
 def adoptable(entry: StandbyVolume, seen: Seen) -> VolumeFacts | None:
@@ -120,7 +116,7 @@ def adoptable(entry: StandbyVolume, seen: Seen) -> VolumeFacts | None:
 
 
 def _provide(entry: StandbyVolume, seen: Seen) -> Decision:
-    if made := made_for(entry, seen):
+    if made := seen.made_for(entry):
         if made.status in BEING_MADE:
             return entry, None
         if made.status != "available":
@@ -197,7 +193,7 @@ def _hand_over(entry: StandbyVolume, volume: VolumeFacts, taker: Borrower, seen:
 
 def _clone(entry: StandbyVolume, volume: VolumeFacts, taker: Borrower, seen: Seen) -> Decision:
     """Replaces the volume by one that has the recovery point. Not every back end can revert to a snapshot."""
-    snapshot, made = next((it for it in seen.snapshots if it.id == entry.snapshot_id), None), made_for(entry, seen)
+    snapshot, made = next((it for it in seen.snapshots if it.id == entry.snapshot_id), None), seen.made_for(entry)
     if snapshot is None:
         return refused(entry, taker, unverifiable(entry)), None
     if made is None or made.status in BEING_MADE:
@@ -209,8 +205,12 @@ def _clone(entry: StandbyVolume, volume: VolumeFacts, taker: Borrower, seen: See
     return changed(with_volume(entry, made), content=content, snapshot_id=None), None
 
 
+def _writes(entry: StandbyVolume, restore: Borrower, seen: Seen) -> bool:
+    return not (seen.is_verified(entry) and known(entry.content).backup_id == restore.backup_id)
+
+
 def _grant(entry: StandbyVolume, volume: VolumeFacts, restore: Borrower, seen: Seen) -> Decision:
-    writes = not (seen.is_verified(entry) and known(entry.content).backup_id == restore.backup_id)
+    writes = _writes(entry, restore, seen)
     others = [each for each in seen.snapshots_of(volume.id) if each.id != entry.snapshot_id]
     if writes and any(entry.is_blank or each.status == "deleting" for each in others):
         return entry, None

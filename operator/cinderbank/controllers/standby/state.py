@@ -14,11 +14,12 @@ from cinderbank.controllers.standby.borrowers import Borrower
 from cinderbank.controllers.standby.runs import selects
 from cinderbank.controllers.standby.survey import Survey
 from cinderbank.errors import CinderbankError
-from cinderbank.facts import SnapshotFacts, VolumeFacts
+from cinderbank.facts import SnapshotFacts, VolumeFacts, Warned
 from cinderbank.kube.objects import Key
-from cinderbank.model import ApiModel
+from cinderbank.model import ApiModel, kubernetes_time
 from cinderbank.restore.placement import Placement
 from cinderbank.restore.standby_state import OWNER_TAG, StandbyMode
+from cinderbank.restore.steps import BEING_MADE
 from cinderbank.runs.intents import STANDBY_TAG
 from cinderbank.runs.retry import BackoffCurve
 
@@ -29,6 +30,8 @@ HEARTBEAT_TAG = f"{STANDBY_TAG}-heartbeat"
 RETAINED_TAG = f"{STANDBY_TAG}-retained"
 """Cinder's `updated_at` when the owner let go of the volume. If it has changed since, the volume may be in use."""
 NAME_PREFIX = "cinderbank-standby-"
+CINDER_PATIENCE = timedelta(minutes=10)
+"""How long a handover waits for a snapshot, and when the status reports an unfinished request."""
 _RETRY = BackoffCurve(15, 3600)
 
 _M = TypeVar("_M", bound=ApiModel)
@@ -81,6 +84,27 @@ class Seen:
 
     def snapshots_of(self, volume_id: str | None) -> list[SnapshotFacts]:
         return [each for each in self.snapshots if each.volume_id == volume_id]
+
+    def made_for(self, entry: StandbyVolume) -> VolumeFacts | None:
+        """The volume that was requested for this entry, and is not recorded in it yet."""
+        name = self.cloud_name(entry)
+        return next(
+            (each for each in self.owned.values() if each.name == name and TOKEN_TAG not in each.metadata), None
+        )
+
+    def unfinished(self, entry: StandbyVolume) -> Warned | None:
+        """What Cinder is working on for this entry, with the reason to report if that lasts."""
+        if (made := self.made_for(entry)) and made.status in BEING_MADE:
+            return Warned("VolumeTimeout", f"volume {made.id} is {made.status}")
+        busy = (each for each in self.snapshots_of(entry.volume_id) if each.status in ("creating", "deleting"))
+        return next((Warned("SnapshotTimeout", f"snapshot {each.id} is {each.status}") for each in busy), None)
+
+    def overdue(self, entry: StandbyVolume) -> Warned | None:
+        since = entry.busy_since
+        if since is None or self.now - since < CINDER_PATIENCE or (found := self.unfinished(entry)) is None:
+            return None
+        remedy = "if cinder-volume is not working on it, an administrator must reset its status to error"
+        return Warned(found.reason, f"{found.message} (since {kubernetes_time(since)}); {remedy}")
 
     def holder(self, entry: StandbyVolume) -> Borrower | None:
         return next((each for each in self.borrowers if entry.lease and each.key.uid == entry.lease.uid), None)

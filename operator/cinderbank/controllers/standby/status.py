@@ -61,10 +61,8 @@ def _handover(entry: StandbyVolume, seen: Seen) -> str:
             "the other volumes of its run are not written yet. If the bank is lost, cancel the restores, and repeat them"
             " with --standby as-is"
         )
-    snapshots = [f"snapshot {each.id} is {each.status}" for each in seen.snapshots_of(entry.volume_id)]
-    return "; ".join(
-        ["the volume is being handed over", *snapshots[:1], *([entry.failure.message] if entry.failure else [])]
-    )
+    causes = (seen.overdue(entry) or seen.unfinished(entry), entry.failure)
+    return "; ".join(["the volume is being handed over", *(each.message for each in causes if each)])
 
 
 def _problems(entry: StandbyVolume, seen: Seen) -> Iterator[_State]:
@@ -78,7 +76,7 @@ def _problems(entry: StandbyVolume, seen: Seen) -> Iterator[_State]:
     if volume and volume.status != "available":
         message = f"volume {volume.id} is {volume.status}; if that lasts, delete it, and a new one is filled"
         yield VolumeState.FAILED, "VolumeFailed", message
-    if failure := (update and update.problem) or entry.failure:
+    if failure := seen.overdue(entry) or (update and update.problem) or entry.failure:
         yield (
             VolumeState.MODIFIED if failure.reason == MODIFIED else VolumeState.FAILED,
             failure.reason,

@@ -60,7 +60,7 @@ def standby_stage(o: RestoreObserved) -> Step | None:
     if offer is None or offer.refusal:
         return _give_up(o, offer.refusal if offer else "it was deleted, or does not select this volume any more")
     if is_waiting(o):
-        return _wait(offer)
+        return _wait(o, offer)
     if volume is None:
         return _give_up(o, f"Cinder does not show volume {offer.volume_id} as its standby volume")
     if use.lease != offer.lease:
@@ -86,8 +86,10 @@ def may_need_no_job(o: RestoreObserved, offer: Offer) -> bool:
     return base is not None and has_backup(o, offer) and not base.stamp and base.size_gib == size_gib
 
 
-def _wait(offer: Offer) -> Wait:
-    return Wait(_WAIT_SECONDS, "WaitingForStandby", f"waiting for VolumeStandby {offer.name}: {offer.message}")
+def _wait(o: RestoreObserved, offer: Offer) -> Wait:
+    """AsIs cannot fall back to a new volume, so the VolumeStandby does not limit its wait."""
+    message = f"waiting for VolumeStandby {offer.name}: {offer.message}"
+    return Wait(_WAIT_SECONDS, "WaitingForStandby", message, lacks_timeout=o.request.standby is StandbyMode.AS_IS)
 
 
 def _write(o: RestoreObserved, offer: Offer, volume: VolumeFacts) -> Step:
@@ -125,7 +127,7 @@ def _prepare(o: RestoreObserved, volume: VolumeFacts) -> Step | None:
 
 def _take(o: RestoreObserved, offer: Offer, volume: VolumeFacts) -> Step:
     if volume.status != "available" or volume.updated_at != known(o.memory.standby).updated_at:
-        return _wait(offer)  # it has the volume compared again
+        return _wait(o, offer)  # it has the volume compared again
     kept = {key: value for key, value in volume.metadata.items() if not key.startswith(intents.STANDBY_TAG)}
     return finish_volume(replace(volume, metadata=kept), wanted_volume(o, None))
 
