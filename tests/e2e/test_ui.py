@@ -135,6 +135,7 @@ def test_hostile_texts_are_only_text_and_fit_on_a_phone(browser: Browser, cluste
     failed = samples.backup(text, 1, fault="VolumeBusy", text=text)
     for each in (samples.bank(), policy, point, samples.made(text, 3), failed, samples.running(text, 5)):
         store(cluster, "hostile", each)
+    store(cluster, "hostile", samples.standby("oslo", 3, fault="StandbyInUse", text=text))
     browser.screen(320, 640)
 
     def is_only_text(selector: str, expected: str = shown) -> None:
@@ -145,6 +146,7 @@ def test_hostile_texts_are_only_text_and_fit_on_a_phone(browser: Browser, cluste
 
     with command(cluster.kubeconfig, "-n", "hostile") as ui:
         browser.driver.get(ui.link())
+        is_only_text("#standbys")
         for view, labels in {
             "policies": (),
             "volumes": ("Back up", "Protect"),
@@ -162,6 +164,25 @@ def test_hostile_texts_are_only_text_and_fit_on_a_phone(browser: Browser, cluste
                 browser.click("Close")
         browser.driver.find_element("css selector", "#backups a").click()
         is_only_text("#volume")
+        assert browser.complaints() == []
+
+
+@pytest.mark.nightly
+def test_standbys_show_their_lag_and_their_problems(browser: Browser, cluster: Cluster) -> None:
+    cluster.run_kubectl("create", "namespace", "recovery")
+    store(cluster, "recovery", samples.bank())
+    with command(user(cluster, "recovery", "cinderbank-view")) as ui:
+        browser.driver.get(ui.link())
+        browser.wait("main", "#banks")
+        assert "Standbys" not in browser.text("main")
+
+        store(cluster, "recovery", samples.standby("db", 3))
+        store(cluster, "recovery", samples.standby("new", None, fault="Filling"))
+        store(cluster, "recovery", samples.standby("web", 49, fault="StandbyInUse", text="the volume is attached"))
+        browser.wait("the volume is attached 1 of 2 ready", "#standbys")
+        assert re.search("db .*follows oslo Ready 2 of 2 ready .*3 hours ago .* 2 days ago", browser.text("#standbys"))
+        assert "StandbyInUse" in browser.text("#problems")
+        assert "Filling" not in browser.text("#problems")
         assert browser.complaints() == []
 
 

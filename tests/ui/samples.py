@@ -135,6 +135,15 @@ def bank(**status: Any) -> Object:
     return sample("BackupBank", "main", 999, {"s3": s3, "site": "paris"}, status)
 
 
+def standby(name: str, hours: float | None, *, fault: str = "", text: str = "") -> Object:
+    """A standby of two volumes, one of which has the fault. `hours` is its lag."""
+    spec = {"bankRef": MAIN, "site": "oslo", "cloudCredentialsRef": CREDENTIALS}
+    status = {"volumeCount": 2, "readyCount": 1 if fault else 2}
+    if hours is not None:
+        status["oldestSnapshotTime"] = ago(hours)
+    return sample("VolumeStandby", name, 99, spec, status, fault, text)
+
+
 def shop() -> list[Object]:
     """A namespace with some of everything."""
     ages = {"search-index": 48.1, "orders-db": 24.1, "uploads": 24.1, "web-root": 0.1}
