@@ -17,7 +17,6 @@ pytestmark = [pytest.mark.nightly, pytest.mark.alone, pytest.mark.timeout(2400)]
 @pytest.mark.parametrize("release", RELEASES)
 def test_the_samples_complete(stage, release):
     with Installation(stage.site("a"), release) as found:
-        found.start()
         found.complete_samples()
 
 
@@ -52,6 +51,36 @@ def test_the_operator_is_replaced_during_a_backup_a_restore_and_a_run(stage, gat
         found.apply("check", level="Full")
         found.holds("bchk", "all", "Intact")
         assert site.cloud.temporaries() == []
+
+
+@pytest.mark.parametrize("release", RELEASES[3:])
+def test_the_operator_is_replaced_during_an_update_of_a_standby(stage, gate, tmp_path, release):
+    site = stage.site("a")
+    with Installation(site, release) as found:
+        found.enable_ceph()
+        found.start(unpack(release, tmp_path))
+        source = found.volume("db", 86)
+        found.apply_bank(endpoint=gate.url)
+        found.apply("backup", source={"volumeID": source})
+        found.completed("vbk", "db")
+        standby_volume = found.apply_standby()["volumeID"]
+        stage.rig.site("a").write_volume(source, [(0, b"changed")])
+        with gate.holding(Hold("GET", "/chunks/")) as read:
+            found.apply("backup", "second", source={"volumeID": source}, incremental="Full")
+            backup_id = found.completed("vbk", "second")["backupID"]
+            read.wait()
+            found.operator.kill_and_wait_for_its_children()
+        found.start()
+
+        def is_updated(standby):
+            [entry] = standby["status"]["volumes"]
+            return entry["recoveryPoint"]["backupID"] == backup_id and condition(standby, "Synced")["status"] == "True"
+
+        found.home.wait("vsb", "other-site", is_updated, seconds=SECONDS)
+        found.apply("restore", source={"backupRef": {"name": "second"}})
+        assert found.completed("vrs", "db")["volumeID"] == standby_volume
+        assert site.volume_sha256(standby_volume) == site.volume_sha256(source)
+        until(lambda: not site.cloud.temporaries(), SECONDS, "the end of all temporary resources")
 
 
 def test_lost_ranges_of_the_first_release_are_kept_and_their_object_can_be_applied_to(stage, tmp_path):

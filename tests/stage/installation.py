@@ -2,13 +2,16 @@
 
 import json
 import os
+from pathlib import Path
+from tempfile import TemporaryDirectory
 
+from tests.stage.ceph import cluster_entry, write_client_files
 from tests.stage.cloud import Content, until
 from tests.stage.namespace import condition
 from tests.stage.releases import samples
 
 SECONDS = 600
-KINDS = "bank,vbp,vbk,vrs,bchk,recoverypoints"
+KINDS = "bank,vbp,vbk,vrs,bchk,vsb,recoverypoints"
 NEWER_SETTINGS = ("CINDERBANK_ALLOW_LOOPBACK", "CINDERBANK_CLOUD_REQUESTS_PER_SECOND")
 
 
@@ -19,6 +22,7 @@ class Installation:
         self.site, self.release, self.samples = site, release, samples(release)
         self.home = site.namespace(f"upgrade-{os.urandom(4).hex()}")
         self.operator, self.volumes = None, []
+        self._ceph_files = None
 
     def __enter__(self):
         self.site.install()
@@ -31,13 +35,21 @@ class Installation:
         try:
             self.start()
             self.home.run("delete", "vbp", "--all", "--wait=false")
+            self.home.run("delete", "vsb", "--all", "--timeout=200s")
             self.home.run("delete", "vrs,vbk,bchk", "--all", "--timeout=200s")
             self.home.run("delete", "bank,pvc", "--all", "--wait=false")
         finally:
             self.operator.stop()
+            if self._ceph_files:
+                self._ceph_files.cleanup()
             self.home.delete("namespace", self.home.name)
         for each in self.volumes:
             self.site.cloud.delete_volume(each)
+
+    def enable_ceph(self):
+        """Configures the Ceph transport, which a standby needs. Call it before `start`."""
+        self._ceph_files = TemporaryDirectory()
+        write_client_files(self.site, Path(self._ceph_files.name))
 
     def start(self, tree=None):
         """Installs the CRDs and starts the operator of this source tree, or today's. An earlier operator is killed."""
@@ -50,6 +62,9 @@ class Installation:
             "CINDERBANK_CSI_AUTH_URLS": self.site.stage.rig.site(self.site.letter).auth_url,
             "CINDERBANK_MAX_CONCURRENT_TRANSFERS": "4",
         }
+        if self._ceph_files:
+            entry = cluster_entry(self.site, "main", self.home.name) | {"directory": self._ceph_files.name}
+            settings["CINDERBANK_CEPH_CLUSTERS"] = json.dumps([entry])
         self.operator = self.site.operator(settings)
         if tree is None:
             self.site.install()
@@ -80,6 +95,12 @@ class Installation:
     def apply_bank(self, name="main", **s3):
         self.apply("bank", name, s3=self.site.bank(name, prefix=f"{self.home.name}/{name}", **s3)["spec"]["s3"])
 
+    def apply_standby(self):
+        """Lets the sample standby follow the volume `db` of this site. Returns its entry once it has the data."""
+        self.apply("standby", site=self.samples["bank"]["spec"]["site"], interval="5s", deletionPolicy="Delete")
+        [entry] = self.holds("vsb", "other-site", "Synced")["status"]["volumes"]
+        return entry
+
     def completed(self, kind, name):
         status = self.home.wait_phase(kind, name, "Completed", seconds=SECONDS)["status"]
         if "volumeID" in status and status["volumeID"] not in self.volumes and not name.endswith("-drill"):
@@ -95,8 +116,12 @@ class Installation:
     def backups_of(self, policy):
         return [each["metadata"]["name"] for each in self.objects("vbk", "-l", f"cinderbank.io/policy={policy}")]
 
-    def complete_samples(self):
-        """Fills in the samples as their comments say, and waits for each. That with hooks needs databases in Pods."""
+    def complete_samples(self, tree=None):
+        """Starts the operator, fills in the samples as their comments say, and waits for each. The sample with hooks is
+        left out, because it needs databases in Pods."""
+        if "standby" in self.samples:
+            self.enable_ceph()
+        self.start(tree)
         volume_id = self.volume("db", 81, backup="nightly")
         sha256 = self.site.volume_sha256(volume_id)
         self.apply_bank()
@@ -121,6 +146,8 @@ class Installation:
         restored = self.home.get("pvc", "db-data")["spec"]["volumeName"]
         self.home.run("delete", "pvc", "db-data")
         self.home.run("delete", "pv", restored, "--wait=false")
+        if "standby" in self.samples:
+            assert self.site.volume_sha256(self.apply_standby()["volumeID"]) == sha256
 
     def _claim(self, name, volume_id):
         both = {"accessModes": ["ReadWriteOnce"], "storageClassName": ""}

@@ -54,8 +54,7 @@ def cluster(release, tree):
     from tests.stage.site import Stage
 
     with Installation(Stage(required_rig()).site("a"), release) as old:
-        old.start(tree)
-        old.complete_samples()
+        old.complete_samples(tree)
         old.home.run("patch", "bank", "main", "--type=merge", "-p", '{"spec": {"catalog": {"interval": "5s"}}}')
         old.home.wait("bank", "main", lambda o: o["status"].get("catalog", {}).get("recoveryPoints") == 3, seconds=60)
         return old.objects()
@@ -263,7 +262,11 @@ def policies(release):
         spec = {"drill": {"every": 2}, "verify": verify, "retention": {"keepLast": 1}}
     else:
         from tests.unit.policy.children import volume
-        from tests.unit.policy.test_work import House
+
+        if Path("tests/unit/policy/test_work.py").exists():  # before version 0.4.0
+            from tests.unit.policy.test_work import House
+        else:
+            from tests.unit.controllers.policy.test_reconciler import House
 
         spec = {"drill": {"interval": "48h"}, "retention": {"keepLast": 1}}
 

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import hashlib
 import json
+import shutil
 from pathlib import Path
 
 import pytest
@@ -14,6 +15,7 @@ import pytest
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.catalog import listing
 from cinderbank.bank.metadata.keyring import read_key_file
+from cinderbank.cli import main
 from tests.fakes.object_store import MemoryStore
 from tests.fakes.stamped_volume import StampedVolume
 from tests.fakes.volumes import Volume
@@ -24,7 +26,7 @@ from tests.unit.bank.test_upgrade import Golden
 GOLDEN = Path(__file__).parents[2] / "golden"
 BANKS = [
     path.parent
-    for kind in ("format-*/*", "patches/*", "locks/*", "*/*patches", "*/locks", "stamps/*")
+    for kind in ("format-*/*", "patches/*", "locks/*", "*/*patches", "*/locks", "stamps/*", "*/stamps")
     for path in sorted(GOLDEN.glob(f"{kind}/expected.json"))
 ]
 
@@ -55,8 +57,12 @@ def test_all_are_there() -> None:
         "claims",
         "encrypted-patches",
         "patches",
+        "encrypted-patches",
+        "patches",
+        "locks",
         "locks",
         "encrypted",
+        "stamps",
     ]
 
 
@@ -85,7 +91,12 @@ def test_the_independent_reader_restores_it(golden: Path, tmp_path: Path) -> Non
 
 @pytest.mark.parametrize(
     ("name", "last", "objects"),
-    [("patches/base", 1, range(2, 4)), ("patches/plain", 11, [1]), ("25a3c5f8/patches", 11, range(2, 10))],
+    [
+        ("patches/base", 1, range(2, 4)),
+        ("patches/plain", 11, [1]),
+        ("25a3c5f8/patches", 11, range(2, 10)),
+        ("d1297eaa/patches", 11, range(2, 10)),
+    ],
 )
 def test_stored_block_hashes_give_a_patch_if_they_match_and_else_a_full_chunk(name, last, objects) -> None:
     volume = Volume(b"", Golden(name).store, block_bytes=64)
@@ -96,7 +107,7 @@ def test_stored_block_hashes_give_a_patch_if_they_match_and_else_a_full_chunk(na
     assert len(volume.objects(last + 1)[0]) in objects
 
 
-@pytest.mark.parametrize("name", ["locks/claims", "25a3c5f8/locks"])
+@pytest.mark.parametrize("name", ["locks/claims", "25a3c5f8/locks", "d1297eaa/locks"])
 def test_the_claims_of_locks_are_read(name) -> None:
     store = Golden(name).store
     assert [str(each.locked_until) for each in listing.oldest_first(store)] == [
@@ -106,9 +117,22 @@ def test_the_claims_of_locks_are_read(name) -> None:
     ]
 
 
-def test_stored_stamps_spare_the_reading_of_unchanged_chunks() -> None:
-    golden = Golden("stamps/encrypted")
+@pytest.mark.parametrize("name", ["stamps/encrypted", "d1297eaa/stamps"])
+def test_stored_stamps_spare_the_reading_of_unchanged_chunks(name) -> None:
+    golden = Golden(name)
     volume = StampedVolume(b"", golden.store, block_bytes=64, options={"keks": golden.bank().keys.keks})
     volume.content = volume.read(2)
     volume.write(0, b"changed")
     assert volume.chunks_read_by(3) == [0, 3]
+
+
+def test_a_directory_bank_restores_after_a_deletion(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("HOME", str(tmp_path))
+    golden, image = GOLDEN / "d1297eaa/directory", tmp_path / "disk.raw"
+    bank = f"--bank={shutil.copytree(golden / 'bank', tmp_path / 'bank')}"
+    older, newer = expected(golden)
+    assert main(["bank", "check", "--level=full", bank]) == 0
+    assert main(["bank", "delete", older["id"], "--yes", bank]) == 0
+    assert main(["bank", "export", "disk", str(image), bank]) == 0
+    with image.open("rb") as file:
+        assert hashlib.file_digest(file, "sha512").hexdigest() == newer["sha512"]

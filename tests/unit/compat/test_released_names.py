@@ -55,9 +55,10 @@ def abbreviations(meanings):
     return {start: meanings[flag] for start, flag in starts if counts[start] == 1} | meanings
 
 
-def test_every_abbreviation_of_the_last_release_means_the_same_option():
+@pytest.mark.parametrize("release", RELEASES[2:])
+def test_every_abbreviation_of_a_release_means_the_same_option(release):
     """If a new option takes one away, add the abbreviation to cli/abbreviations.py."""
-    released = re.findall(r"^option cinderbank (.+) (--[\w-]+)$", (FOLDER / f"{RELEASES[-1]}.txt").read_text(), re.M)
+    released = re.findall(r"^option cinderbank (.+) (--[\w-]+)$", (FOLDER / f"{release}.txt").read_text(), re.M)
     for command in {command for command, _ in released} - set(registry.GROUPS):
         meanings = {flag: each.attribute for each in flattened(cached_help(command).options) for flag in each.names}
         was = abbreviations({flag: meanings[flag] for of, flag in released if of == command} | {"--help": "help"})

@@ -20,7 +20,8 @@ def leaves(value, path=""):
 @pytest.mark.parametrize("release", RELEASES)
 def test_every_value_of_every_kind_is_read(release):
     objects = stored(release, "cluster")
-    assert {each["kind"] for each in objects} == KINDS.keys() - {"VolumeStandby"}  # new in 0.4.0
+    later_kinds = {"VolumeStandby"} if release in RELEASES[:3] else set()
+    assert {each["kind"] for each in objects} == KINDS.keys() - later_kinds
     for raw in objects:
         for part in ("spec", "status"):
             read = getattr(KINDS[raw["kind"]], part).read(raw[part], part).dump()
