@@ -187,6 +187,41 @@ def test_standbys_show_their_lag_and_their_problems(browser: Browser, cluster: C
 
 
 @pytest.mark.nightly
+def test_after_a_failback_each_superseded_volume_has_one_line(browser: Browser, cluster: Cluster) -> None:
+    cluster.run_kubectl("create", "namespace", "failback")
+    policy = samples.policy({"orders-3": 2, "uploads-3": 2}, volumesCovered=2)
+    for each in (samples.bank(), policy, *samples.failback("orders"), *samples.failback("uploads")):
+        store(cluster, "failback", each)
+    rows = "[...document.querySelectorAll('#volumes tbody tr')].map(row => row.{})".format
+    with command(user(cluster, "failback", "cinderbank-view")) as ui:
+        browser.screen(1060, 885)
+        browser.driver.get(ui.link())
+        browser.wait("2 Volumes protected 0 At risk 0 Running")
+        assert [each.split()[0] for each in browser.value(rows("innerText"))] == [
+            "orders-3",
+            "uploads-3",
+            *["Superseded"] * 4,
+        ]
+        browser.picture("failback")
+
+        for each in samples.failback(samples.HOSTILE):
+            store(cluster, "failback", each)
+        browser.driver.find_element("link text", "Volumes").click()
+        browser.wait("Volumes 9", "#volumes:only-child")
+        for width in (320, 1060):
+            browser.screen(width, 850)
+            assert max(browser.value(rows("offsetHeight"))[3:]) < 50
+            assert browser.value("document.documentElement.scrollWidth") == width
+        assert "Superseded <img src=x" in browser.text("#volumes")
+        assert browser.value("document.querySelectorAll('img, script').length") == 2
+
+        browser.driver.find_element("link text", "orders").click()
+        browser.wait("orders-2 Other site Superseded", "#volume")
+        assert samples.volume_id("orders-3") in browser.text("#volume") and "Restore" in browser.text("#backups")
+        assert browser.complaints() == []
+
+
+@pytest.mark.nightly
 def test_the_page_says_when_it_is_outdated(browser: Browser, cluster: Cluster, own: Rig) -> None:
     with command(cluster.kubeconfig) as ui:
         browser.driver.get(ui.link())

@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
+from cinderbank import lineage
 from cinderbank.facts import VolumeId
 from cinderbank.policy.volume_selection import POLICY_LABEL, RUN_LABEL, VOLUME_LABEL, child_name, run_label
 from tests.stage.namespace import GROUP, Object
@@ -142,6 +143,16 @@ def standby(name: str, hours: float | None, *, fault: str = "", text: str = "") 
     if hours is not None:
         status["oldestSnapshotTime"] = ago(hours)
     return sample("VolumeStandby", name, 99, spec, status, fault, text)
+
+
+def failback(pvc: str) -> list[Object]:
+    """The RecoveryPoints of a PVC that has moved from paris to oslo and back. Its volumes are PVC-1, PVC-2 and PVC-3."""
+    found, marks = [], {}
+    for number, (site, hours) in enumerate((("paris", 72), ("oslo", 5), ("paris", 2)), 1):
+        found.append(point(f"{pvc}-{number}", hours, site=site))
+        found[-1]["status"] |= {"claim": f"shop/{pvc}", "lineage": marks}
+        marks = lineage.marks_of_restored(volume_id(f"{pvc}-{number}"), marks, NOW - timedelta(hours=hours - 1))
+    return found
 
 
 def shop() -> list[Object]:

@@ -50,6 +50,8 @@ from cinderbank.ui.backup_history import Verifications, nights_of
 from cinderbank.ui.object_cache import Item, unix_time
 
 Row = dict[str, Any]
+_Replaced = Mapping[Name, Mapping[tuple[str, str], Warned]]
+"""For each bank, the site and ID of the volumes that a restored volume has replaced."""
 
 RUN_KINDS = (VOLUME_BACKUP, VOLUME_RESTORE, BANK_CHECK)
 LATE_SECONDS = 900
@@ -105,12 +107,14 @@ def lists_of(items: Iterable[Item], now: float) -> Lists:
         if not (item.kind == VOLUME_RESTORE and VolumeRestore(item.raw).spec.dry_run):
             of[item.kind].append(item)
     backups, points = _backups(of, now)
-    warnings = dict(_warnings(points))
+    replaced = {bank: superseded(own) for bank, own in points.items()}
+    warnings = dict(_warnings(points, replaced))
     known = dict(_volumes(of, backups, now))
     volumes = [_volume_row(key, volume, now) for key, volume in known.items()]
     for row in volumes:
         newest = tuple(row["newest"][each] for each in ("namespace", "bank", "site", "backupID") if row["newest"])
         row["warnings"] = [each.message for each in warnings.get(newest, ())]
+        row["superseded"] = _is_superseded(known[row["namespace"], row["volumeID"]], replaced)
     volumes.sort(key=_volume_order)
     runs = sorted((_run_row(item) for kind in RUN_KINDS for item in of[kind]), key=_run_order)
     rows = {
@@ -123,8 +127,9 @@ def lists_of(items: Iterable[Item], now: float) -> Lists:
         "banks": [_bank_row(item) for item in of[BACKUP_BANK]],
         "standbys": [_standby_row(item) for item in of[VOLUME_STANDBY]],
     }
-    severities = Counter(row["severity"] for row in volumes)
-    without_policy = sum(_unprotected(policy).count for policy in of[VOLUME_BACKUP_POLICY])
+    severities = Counter(row["severity"] for row in volumes if not row["superseded"])
+    folded = {(row["namespace"], row["volumeID"]) for row in volumes if row["superseded"]}
+    without_policy = sum(_count_unprotected(policy, folded) for policy in of[VOLUME_BACKUP_POLICY])
     counts = {
         "protected": severities["good"],
         "atRisk": max(severities["bad"] + severities["warning"], without_policy),
@@ -193,15 +198,18 @@ def _backups(of: Mapping[str, list[Item]], now: float) -> tuple[list[Row], dict[
     return sorted(rows, key=lambda row: (row["time"], row["name"]), reverse=True), by_bank
 
 
-def _warnings(by_bank: Mapping[Name, list[Point]]) -> Iterator[tuple[tuple[str, ...], tuple[Warned, ...]]]:
+def _warnings(
+    by_bank: Mapping[Name, list[Point]], replaced: _Replaced
+) -> Iterator[tuple[tuple[str, ...], tuple[Warned, ...]]]:
     for bank, points in by_bank.items():
-        replaced, volumes = superseded(points), defaultdict(list)
+        volumes = defaultdict(list)
         for point in points:
             volumes[point.volume].append(point)
         for volume, own in volumes.items():
             if good := max((each for each in own if not each.problem), key=lambda each: each.rank, default=None):
                 passed = passed_over((each, each.problem) for each in own if each.is_newer_than(good))
-                yield (*bank, good.key.site, good.key.backup_id), bounded(filter(None, (replaced.get(volume), *passed)))
+                found = filter(None, (replaced[bank].get(volume), *passed))
+                yield (*bank, good.key.site, good.key.backup_id), bounded(found)
 
 
 def _complete_catalogues(banks: Sequence[Item], points: Iterable[Item]) -> Iterator[tuple[Name, float]]:
@@ -289,6 +297,25 @@ def _unprotected(policy: Item) -> Unprotected:
     return or_empty(VolumeBackupPolicy(policy.raw).status.unprotected, Unprotected)
 
 
+def _count_unprotected(policy: Item, ignored: set[Name]) -> int:
+    found = _unprotected(policy)
+    return found.count - sum((policy.namespace, each.volume_id) in ignored for each in found.volumes)
+
+
+def _is_superseded(volume: Volume, replaced: _Replaced) -> bool:
+    """True if a bank with the volume's newest backup shows that a restored volume has replaced it.
+
+    In a bank, a volume whose backups fail while a restored copy is backed up looks the same. So a volume that a policy
+    still selects counts as in use, unless that policy is suspended.
+    """
+    backups = volume.counted
+    return all(policy.is_suspended for policy in volume.policies) and any(
+        (row["site"], row["volumeID"]) in replaced.get((row["namespace"], row["bank"]), ())
+        for row in backups
+        if row["backupID"] == backups[0]["backupID"]
+    )
+
+
 def _selected(policy: Item, volumes: Mapping[Name, Volume]) -> set[Name]:
     """A status names only the 20 volumes with the oldest backups. So the other selected volumes are those whose newest
     backup by this policy is at least as new as that of the 20th."""
@@ -335,7 +362,11 @@ def _volume_row(key: Name, volume: Volume, now: float) -> Row:
 
 
 def _volume_order(row: Row) -> tuple[Any, ...]:
-    return list(STATES).index(row["state"]), row["newest"]["time"] if row["newest"] else 0, row["volume"]
+    """Volumes in use come first, beginning with the least protected. Superseded ones follow, beginning with the newest."""
+    time = row["newest"]["time"] if row["newest"] else 0
+    if row["superseded"]:
+        return len(STATES), -time, row["volume"]
+    return list(STATES).index(row["state"]), time, row["volume"]
 
 
 class _Promise(NamedTuple):
@@ -344,13 +375,14 @@ class _Promise(NamedTuple):
     name: str
     rpo_seconds: float
     is_running: bool
+    is_suspended: bool
 
 
 def _promise(policy: Item, now: float) -> _Promise:
     found = VolumeBackupPolicy(policy.raw)
     is_late = unix_time(found.status.next_run_time) < now - LATE_SECONDS
     is_running = policy.ready and not found.spec.suspend and not is_late
-    return _Promise(policy.name, rpo_seconds(found) or math.inf, is_running)
+    return _Promise(policy.name, rpo_seconds(found) or math.inf, is_running, found.spec.suspend)
 
 
 def _notes(of: Mapping[str, list[Item]]) -> Iterator[str]:

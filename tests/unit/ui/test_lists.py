@@ -9,7 +9,21 @@ from cinderbank.kube.summaries import known_of
 from cinderbank.ui.lists import Lists, lists_of
 from cinderbank.ui.object_cache import item_of
 from tests.stage.namespace import Object
-from tests.ui.samples import MAIN, NOW, ago, backup, bank, condition, listed, point, policy, running, sample, shop
+from tests.ui.samples import (
+    MAIN,
+    NOW,
+    ago,
+    backup,
+    bank,
+    condition,
+    failback,
+    listed,
+    point,
+    policy,
+    running,
+    sample,
+    shop,
+)
 
 
 def lists(*objects: Object) -> Lists:
@@ -159,6 +173,34 @@ def test_a_replaced_volume_points_to_the_restored_one():
     restored["status"]["lineage"] = lineage.marks_of_restored(GOOD["status"]["source"]["volumeID"], {}, NOW)
     said = {row["volume"]: " ".join(row["warnings"]) for row in lists(GOOD, restored).rows["volumes"]}
     assert restored["spec"]["backupID"] in said["db"] and not said["restored-1"]
+
+
+def folding(found: Lists) -> list[tuple[str, bool]]:
+    return [(row["volume"], row["superseded"]) for row in found.rows["volumes"]]
+
+
+def test_after_a_failback_the_volumes_in_use_come_first_and_only_they_are_counted():
+    nightly = policy({"db-3": 2}, unprotected={"count": 1, "volumes": listed({"db-1": None})})
+    found = lists(bank(), nightly, *failback("db"), point("remote", 1, site="oslo"))
+    assert folding(found) == [("db-3", False), ("remote", False), ("db-2", True), ("db-1", True)]
+    assert [row["state"] for row in found.rows["volumes"]] == ["Protected", "Other site", "Other site", "No policy"]
+    assert [found.counts[each] for each in ("protected", "atRisk", "otherSites")] == [1, 0, 1]
+
+
+@pytest.mark.parametrize(
+    ("options", "is_folded"), [({}, False), ({"fault": "SecretNotFound"}, False), ({"suspend": True}, True)]
+)
+def test_a_volume_that_a_policy_selects_is_folded_only_if_the_policy_is_suspended(options, is_folded):
+    found = lists(bank(), policy({"db-1": 72}, **options), *failback("db")[:2])
+    assert dict(folding(found)) == {"db-1": is_folded, "db-2": False}
+    assert found.counts["atRisk"] == (0 if is_folded else 1)
+
+
+@pytest.mark.parametrize("bank_name", ["main", "other"])
+def test_volumes_that_have_diverged_are_not_folded(bank_name):
+    later = point("db-1", 1)
+    later["spec"]["bankRef"] = {"name": bank_name}
+    assert dict(folding(lists(bank(), *failback("db")[:2], later))) == {"db-1": False, "db-2": False}
 
 
 def spoiled(value):

@@ -15,10 +15,10 @@ const named = (row) => row.volume || row.volumeID;
 const origin = (row) => row.origin && el("small.origin", row.origin);
 const noCeph = (row) => row.noCeph && el("div", el("small", `Ceph transport not used: ${row.noCeph}`));
 const missedChange = (row) => row.missedChange && el("div", lines(badge("warning", "Change missed"), row.missedChange));
-const volumeLink = (row, key) => el("a", {
+const volumeLink = (row, key, text = named(row)) => el("a", {
   href: address({ view: "volume", namespace: row.namespace, id: row.volumeID }),
   "data-key": joined(row.namespace, row.volumeID, key),
-}, el("b", named(row)));
+}, el("b", text));
 
 /** The plan of the restore has all of them in full. */
 const newer = ([first, ...more]) => first && el("small.newer", first, more.length > 0 && ` (and ${more.length} more)`);
@@ -57,12 +57,13 @@ function policyButtons({ namespace, name, suspended }) {
     objectButton("Delete", { namespace, name, what: "policy" }));
 }
 
-/** Returns a function that shows rows. `columns` has a function for each heading. */
-function table(columns) {
+/** Returns a function that shows rows. `columns` has a function for each heading. `folded` may return one line that replaces a row's cells. */
+function table(columns, folded) {
   const cells = (row) => Object.entries(columns).map(([label, cell]) => el("td", { "data-label": label }, cell(row)));
+  const wide = (line) => line && el("tr.folded", el("td", { colspan: Object.keys(columns).length }, line));
   return (rows) => el("table",
     el("thead", el("tr", Object.keys(columns).map((label) => el("th", { scope: "col" }, label)))),
-    el("tbody", rows.map((row) => el("tr", cells(row)))));
+    el("tbody", rows.map((row) => wide(folded?.(row)) || el("tr", cells(row)))));
 }
 
 function progress(run) {
@@ -102,11 +103,19 @@ const access = (bank) => joined(bank.readOnly && "Read-only", bank.at && `point-
 const whereItIs = (row) => joined(claim(row), row.namespace, row.site, row.volumeID.slice(0, 8));
 const backedUpBy = (row) => joined(`${number(row.backups)} backup${row.backups === 1 ? "" : "s"}`, row.policy && `policy ${row.policy}`);
 
+const superseded = (row) => row.superseded && badge("plain", "Superseded");
+
+/** A restored volume has a generated name in Cinder, so the line prefers the name of its PVC. */
+const supersededLine = (row) => row.superseded && [
+  superseded(row), " ", volumeLink(row, "", row.claim.replace(/^.*?\//, "") || named(row)), " ",
+  joined(row.namespace, row.site, row.volumeID.slice(0, 8), backedUpBy(row), row.newest && `newest ${age(row.newest.time)}`),
+];
+
 /** The head of the view of one volume. */
 export function volume(row) {
   return el("section", { id: "volume" },
     el("header",
-      el("div", el("h2", named(row), " ", badge(row.severity, row.state)),
+      el("div", el("h2", named(row), " ", badge(row.severity, row.state), " ", superseded(row)),
         el("small", joined(claim(row), `namespace ${row.namespace}`, row.volumeID, backedUpBy(row))), origin(row), newer(row.warnings)),
       volumeButtons(row)),
     el("div.card", history(row.nights)),
@@ -127,7 +136,7 @@ export const LISTS = {
       "Newest backup": (row) => row.newest && [when(row.newest.time), row.warnings.length > 0 && badge("warning", "Not the newest")],
       History: (row) => strip(row.nights),
       Action: volumeButtons,
-    }),
+    }, supersededLine),
     early: table({ Volume: (row) => lines(volumeLink(row), whereItIs(row)), State: () => el("span.muted", "Not known yet") }),
     legend: () => legend("History has one column per day. Rows from the top: backup, consistent, checked, drill (restore test)."),
   },
