@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 72a47111babbaed1
+    cinderbank.io/schema-hash: c70d70edf3ea0896
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -60,6 +60,10 @@ spec:
       description: The PVC that gets the new volume
       jsonPath: .status.persistentVolumeClaim.name
       priority: 1
+    - name: Standby-Of
+      type: string
+      description: The PVC or volume whose standby is updated or taken
+      jsonPath: .status.standby.source
     - name: Snapshot-Time
       type: date
       description: Time of the snapshot
@@ -594,6 +598,11 @@ spec:
                 - Never
                 - AsIs
                 - Update
+              allowUnverified:
+                description: With standby AsIs, also takes a volume whose record in Cinder has changed
+                  since its last update. Somebody may have written to such a volume, but some storage
+                  drivers also change all records when they start.
+                type: boolean
               cancel:
                 description: Set to true to stop the operation and clean up. The phase then becomes Canceled.
                   The field cannot be set back to false, and has no effect once the phase is final.
@@ -1512,6 +1521,85 @@ spec:
                           type: string
                           maxLength: 32768
                     maxItems: 16
+                  history:
+                    description: The selected backup and those before it, from which a restore of several
+                      volumes chooses one run. Set only for a selector, in a dry run or with the mode
+                      Reserve.
+                    type: array
+                    items:
+                      description: A usable backup, and the state of its run in the bank.
+                      type: object
+                      required:
+                      - site
+                      - backupID
+                      - volumeID
+                      - snapshotTime
+                      - run
+                      - originalRun
+                      properties:
+                        site:
+                          description: Site that wrote the backup.
+                          type: string
+                          maxLength: 63
+                          x-kubernetes-validations:
+                          - message: must be a short name of lower-case letters, digits and -, such as
+                              paris-1
+                            rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?$')
+                        backupID:
+                          description: ID of the backup.
+                          type: string
+                          maxLength: 26
+                          x-kubernetes-validations:
+                          - message: 'must be a backup ID: 26 upper-case letters and digits, as in status.backupID
+                              of a VolumeBackup'
+                            rule: self.matches(r'^[0-9A-HJKMNP-TV-Z]{26}$')
+                        volumeID:
+                          description: ID of the backed-up volume.
+                          type: string
+                          maxLength: 1024
+                        snapshotTime:
+                          description: Time of the snapshot.
+                          type: string
+                          format: date-time
+                        run:
+                          description: POLICY/TIME, set/NAME or batch/ID, or the ID of a backup that was
+                            made alone.
+                          type: string
+                          maxLength: 1024
+                        originalRun:
+                          description: The run whose failed backups this one repeats, or else the same
+                            as run.
+                          type: string
+                          maxLength: 1024
+                        policy:
+                          description: NAMESPACE/NAME of the policy that made the backup.
+                          type: string
+                          maxLength: 1024
+                        group:
+                          description: The consistency group of the backup, if it has one.
+                          type: string
+                          maxLength: 1024
+                        number:
+                          description: Sequence number of the run in its policy, or 0.
+                          type: integer
+                          format: int64
+                          minimum: 0
+                        complete:
+                          description: True if the run was checked, and the bank has a usable backup of
+                            each of its volumes. The check stops at the newest complete run.
+                          type: boolean
+                        members:
+                          description: IDs of the volumes of the consistency group, if the run is complete.
+                          type: array
+                          items:
+                            type: string
+                            maxLength: 1024
+                          maxItems: 1024
+                        missing:
+                          description: The volumes that the run lacks, if it was checked.
+                          type: string
+                          maxLength: 1024
+                    maxItems: 64
               placement:
                 description: Volume type and availability zone of the new volume, and why they were chosen.
                 type: object

@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 0e9a77b0c3db9830
+    cinderbank.io/schema-hash: fe8781c6a64447af
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -286,6 +286,16 @@ spec:
                 enum:
                 - Retain
                 - Delete
+              acceptedVolumeIDs:
+                description: IDs of volumes at the original site that the standby may follow although
+                  they are unrelated to the ones it holds, for example after a PVC was recreated. Their
+                  backups overwrite the standby's data.
+                type: array
+                items:
+                  type: string
+                  maxLength: 320
+                  minLength: 1
+                maxItems: 256
             x-kubernetes-validations:
             - fieldPath: .bankRef
               message: bankRef cannot be changed; create another VolumeStandby instead
@@ -389,6 +399,11 @@ spec:
                       minLength: 1
                     sourceVolumeID:
                       description: ID of the backed-up volume.
+                      type: string
+                      maxLength: 1024
+                    originID:
+                      description: ID of the first volume in its lineage. Rollbacks and restores keep
+                        it.
                       type: string
                       maxLength: 1024
                     name:
@@ -603,8 +618,8 @@ spec:
                       maxLength: 64
                       pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
                     busySinceTime:
-                      description: Since when Cinder has been creating the volume, or creating or deleting
-                        a snapshot of it.
+                      description: Since when Cinder has been creating or extending the volume, or creating
+                        or deleting a snapshot of it.
                       type: string
                       format: date-time
                     update:
@@ -654,9 +669,14 @@ spec:
                           - Written
                           - Released
                         releaseTime:
-                          description: When the volume is released even if its snapshot still exists.
+                          description: When the volume is released to the application even if its snapshot
+                            still exists.
                           type: string
                           format: date-time
+                        skipsVerification:
+                          description: 'True if a change of Cinder''s updated_at does not stop the handover:
+                            the volume is a new clone of the snapshot, or the VolumeRestore has spec.allowUnverified.'
+                          type: boolean
                     handover:
                       description: Set once a restore has taken the volume.
                       type: object
@@ -676,6 +696,53 @@ spec:
                           description: True if it was taken without the bank. The other volumes of its
                             run then stay at that run.
                           type: boolean
+                        releaseTime:
+                          description: Set while the volume's snapshot is being deleted. The VolumeRestore
+                            waits for that, at most until this time.
+                          type: string
+                          format: date-time
+                    hold:
+                      description: Set while the volume may have the only copy of its data. Neither an
+                        update nor a restore overwrites it.
+                      type: object
+                      required:
+                      - reason
+                      - message
+                      properties:
+                        reason:
+                          description: StandbyAheadOfBank or StandbySourceReplaced.
+                          type: string
+                          maxLength: 1024
+                        message:
+                          description: Human-readable explanation.
+                          type: string
+                          maxLength: 1024
+                        newVolumeID:
+                          description: The unrelated volume that the PVC has now. To follow it, add it
+                            to spec.acceptedVolumeIDs.
+                          type: string
+                          maxLength: 1024
+                    extension:
+                      description: For internal use. Set while the operator extends the volume.
+                      type: object
+                      required:
+                      - sizeGiB
+                      - lastSeenTime
+                      properties:
+                        sizeGiB:
+                          description: The requested size.
+                          type: integer
+                          format: int64
+                          minimum: 0
+                        lastSeenTime:
+                          description: When the volume was last seen unchanged or extending.
+                          type: string
+                          format: date-time
+                    clonedFor:
+                      description: For internal use. UID of the VolumeRestore for which the volume was
+                        created from the snapshot.
+                      type: string
+                      maxLength: 1024
                     failure:
                       description: Why the volume is not created or updated.
                       type: object

@@ -5613,7 +5613,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 72a47111babbaed1
+    cinderbank.io/schema-hash: c70d70edf3ea0896
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -5665,6 +5665,10 @@ spec:
       description: The PVC that gets the new volume
       jsonPath: .status.persistentVolumeClaim.name
       priority: 1
+    - name: Standby-Of
+      type: string
+      description: The PVC or volume whose standby is updated or taken
+      jsonPath: .status.standby.source
     - name: Snapshot-Time
       type: date
       description: Time of the snapshot
@@ -6199,6 +6203,11 @@ spec:
                 - Never
                 - AsIs
                 - Update
+              allowUnverified:
+                description: With standby AsIs, also takes a volume whose record in Cinder has changed
+                  since its last update. Somebody may have written to such a volume, but some storage
+                  drivers also change all records when they start.
+                type: boolean
               cancel:
                 description: Set to true to stop the operation and clean up. The phase then becomes Canceled.
                   The field cannot be set back to false, and has no effect once the phase is final.
@@ -7117,6 +7126,85 @@ spec:
                           type: string
                           maxLength: 32768
                     maxItems: 16
+                  history:
+                    description: The selected backup and those before it, from which a restore of several
+                      volumes chooses one run. Set only for a selector, in a dry run or with the mode
+                      Reserve.
+                    type: array
+                    items:
+                      description: A usable backup, and the state of its run in the bank.
+                      type: object
+                      required:
+                      - site
+                      - backupID
+                      - volumeID
+                      - snapshotTime
+                      - run
+                      - originalRun
+                      properties:
+                        site:
+                          description: Site that wrote the backup.
+                          type: string
+                          maxLength: 63
+                          x-kubernetes-validations:
+                          - message: must be a short name of lower-case letters, digits and -, such as
+                              paris-1
+                            rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?$')
+                        backupID:
+                          description: ID of the backup.
+                          type: string
+                          maxLength: 26
+                          x-kubernetes-validations:
+                          - message: 'must be a backup ID: 26 upper-case letters and digits, as in status.backupID
+                              of a VolumeBackup'
+                            rule: self.matches(r'^[0-9A-HJKMNP-TV-Z]{26}$')
+                        volumeID:
+                          description: ID of the backed-up volume.
+                          type: string
+                          maxLength: 1024
+                        snapshotTime:
+                          description: Time of the snapshot.
+                          type: string
+                          format: date-time
+                        run:
+                          description: POLICY/TIME, set/NAME or batch/ID, or the ID of a backup that was
+                            made alone.
+                          type: string
+                          maxLength: 1024
+                        originalRun:
+                          description: The run whose failed backups this one repeats, or else the same
+                            as run.
+                          type: string
+                          maxLength: 1024
+                        policy:
+                          description: NAMESPACE/NAME of the policy that made the backup.
+                          type: string
+                          maxLength: 1024
+                        group:
+                          description: The consistency group of the backup, if it has one.
+                          type: string
+                          maxLength: 1024
+                        number:
+                          description: Sequence number of the run in its policy, or 0.
+                          type: integer
+                          format: int64
+                          minimum: 0
+                        complete:
+                          description: True if the run was checked, and the bank has a usable backup of
+                            each of its volumes. The check stops at the newest complete run.
+                          type: boolean
+                        members:
+                          description: IDs of the volumes of the consistency group, if the run is complete.
+                          type: array
+                          items:
+                            type: string
+                            maxLength: 1024
+                          maxItems: 1024
+                        missing:
+                          description: The volumes that the run lacks, if it was checked.
+                          type: string
+                          maxLength: 1024
+                    maxItems: 64
               placement:
                 description: Volume type and availability zone of the new volume, and why they were chosen.
                 type: object
@@ -7565,7 +7653,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 0e9a77b0c3db9830
+    cinderbank.io/schema-hash: fe8781c6a64447af
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -7843,6 +7931,16 @@ spec:
                 enum:
                 - Retain
                 - Delete
+              acceptedVolumeIDs:
+                description: IDs of volumes at the original site that the standby may follow although
+                  they are unrelated to the ones it holds, for example after a PVC was recreated. Their
+                  backups overwrite the standby's data.
+                type: array
+                items:
+                  type: string
+                  maxLength: 320
+                  minLength: 1
+                maxItems: 256
             x-kubernetes-validations:
             - fieldPath: .bankRef
               message: bankRef cannot be changed; create another VolumeStandby instead
@@ -7946,6 +8044,11 @@ spec:
                       minLength: 1
                     sourceVolumeID:
                       description: ID of the backed-up volume.
+                      type: string
+                      maxLength: 1024
+                    originID:
+                      description: ID of the first volume in its lineage. Rollbacks and restores keep
+                        it.
                       type: string
                       maxLength: 1024
                     name:
@@ -8160,8 +8263,8 @@ spec:
                       maxLength: 64
                       pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
                     busySinceTime:
-                      description: Since when Cinder has been creating the volume, or creating or deleting
-                        a snapshot of it.
+                      description: Since when Cinder has been creating or extending the volume, or creating
+                        or deleting a snapshot of it.
                       type: string
                       format: date-time
                     update:
@@ -8211,9 +8314,14 @@ spec:
                           - Written
                           - Released
                         releaseTime:
-                          description: When the volume is released even if its snapshot still exists.
+                          description: When the volume is released to the application even if its snapshot
+                            still exists.
                           type: string
                           format: date-time
+                        skipsVerification:
+                          description: 'True if a change of Cinder''s updated_at does not stop the handover:
+                            the volume is a new clone of the snapshot, or the VolumeRestore has spec.allowUnverified.'
+                          type: boolean
                     handover:
                       description: Set once a restore has taken the volume.
                       type: object
@@ -8233,6 +8341,53 @@ spec:
                           description: True if it was taken without the bank. The other volumes of its
                             run then stay at that run.
                           type: boolean
+                        releaseTime:
+                          description: Set while the volume's snapshot is being deleted. The VolumeRestore
+                            waits for that, at most until this time.
+                          type: string
+                          format: date-time
+                    hold:
+                      description: Set while the volume may have the only copy of its data. Neither an
+                        update nor a restore overwrites it.
+                      type: object
+                      required:
+                      - reason
+                      - message
+                      properties:
+                        reason:
+                          description: StandbyAheadOfBank or StandbySourceReplaced.
+                          type: string
+                          maxLength: 1024
+                        message:
+                          description: Human-readable explanation.
+                          type: string
+                          maxLength: 1024
+                        newVolumeID:
+                          description: The unrelated volume that the PVC has now. To follow it, add it
+                            to spec.acceptedVolumeIDs.
+                          type: string
+                          maxLength: 1024
+                    extension:
+                      description: For internal use. Set while the operator extends the volume.
+                      type: object
+                      required:
+                      - sizeGiB
+                      - lastSeenTime
+                      properties:
+                        sizeGiB:
+                          description: The requested size.
+                          type: integer
+                          format: int64
+                          minimum: 0
+                        lastSeenTime:
+                          description: When the volume was last seen unchanged or extending.
+                          type: string
+                          format: date-time
+                    clonedFor:
+                      description: For internal use. UID of the VolumeRestore for which the volume was
+                        created from the snapshot.
+                      type: string
+                      maxLength: 1024
                     failure:
                       description: Why the volume is not created or updated.
                       type: object

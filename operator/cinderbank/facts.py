@@ -438,6 +438,8 @@ class BackupSelector:
     """The snapshot must not be later than this. None means now."""
     require_verified: bool = False
     """Only select a backup whose index is valid and whose chunks all exist, checked at that moment."""
+    with_history: bool = field(default=False, kw_only=True)
+    """Also read `Chosen.history`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -462,6 +464,32 @@ class Warned:
     message: str
 
 
+MAX_HISTORY = 64
+MAX_LISTED_MEMBERS = 1024
+
+
+@dataclass(frozen=True, slots=True)
+class RunBackup:
+    """A usable backup and the state of its run. The model of this name in api/volume_restore.py describes the fields."""
+
+    site: str
+    backup_id: str
+    volume_id: str
+    snapshot_at: datetime
+    run: str
+    original_run: str
+    policy: str = ""
+    group: str = ""
+    number: int = 0
+    is_complete: bool = False
+    members: tuple[str, ...] = ()
+    missing: str = ""
+
+    @property
+    def run_key(self) -> tuple[str, str, str]:
+        return self.site, self.policy, self.run
+
+
 @dataclass(frozen=True, slots=True)
 class Chosen:
     """The backup that matches a selector."""
@@ -473,6 +501,7 @@ class Chosen:
     """What was searched, for the user."""
     warnings: tuple[Warned, ...] = ()
     """Newer backups that were passed over, and other volumes that the user may have meant."""
+    history: tuple[RunBackup, ...] | None = field(default=None, kw_only=True)
 
 
 @dataclass(frozen=True, slots=True)
@@ -498,6 +527,7 @@ class Resolved:
     reason: str
     message: str
     warnings: tuple[Warned, ...] = ()
+    history: tuple[RunBackup, ...] | None = field(default=None, kw_only=True)
 
 
 class PointKey(NamedTuple):

@@ -22,6 +22,8 @@ RESTORED_AT = "cinderbank.io/restored-at"
 CREATED_EMPTY = "cinderbank.io/created-empty"
 """Volume metadata, in place of all these: the uid of a VolumeRestore that found no backup of its claim."""
 MARKS = (RESTORE_UID, RESTORED_FROM, ORIGIN, RESTORED_AT)
+RESTORED_BACKUP = "cinderbank.io/restored-backup"
+"""Annotation of a PersistentVolume: site, ID and snapshot time of its backup, separated by spaces."""
 
 CLAIM_NAMESPACE_TAG = "cinderbank.io/pvc-namespace"
 CLAIM_NAME_TAG = "cinderbank.io/pvc-name"
@@ -31,8 +33,11 @@ CLAIM_METADATA_TAG = "cinderbank.io/pvc-metadata-"
 """Prefix of the tags with the claim's labels and annotations. They are long, and not meant for lists."""
 
 SET_TAG = "cinderbank.io/set"
+TOGETHER_TAG = "cinderbank.io/together"
+CONSISTENT_TAG = "cinderbank.io/consistent"
+GROUP_TAG = "cinderbank.io/group"
 BATCH_TAG = "cinderbank.io/batch"
-"""Tag of a backup: the same for all claims of one `cinderbank backup`."""
+"""Tag of a backup: the same for all volumes of one `cinderbank backup`."""
 _OF_POLICY = re.compile("(.+)-[0-9a-f]{8}-[0-9a-f]{4}-([0-9]{14})")
 """The name that a policy gives to a backup or a set: its own, the start of a volume's id, and the time of the run."""
 
@@ -43,11 +48,17 @@ NAMESPACE_UID_TAG = "cinderbank.io/namespace-uid"
 RUN_TAG = "cinderbank.io/run"
 """Only if a policy created the object: its run; for a repeat the value of the label cinderbank.io/repeat."""
 SET_SIZE_TAG = "cinderbank.io/set-size"
+RUN_SIZE_TAG = "cinderbank.io/run-size"
+"""The number of volumes that a policy or a command selected, including those that it had to skip."""
+RUN_NUMBER_TAG = "cinderbank.io/run-number"
+"""Counts the runs of a policy, so that their distance is known after retention has deleted those in between."""
+RUN_TAGS = (RUN_SIZE_TAG, RUN_NUMBER_TAG)
+"""They come from the annotations of the same names on the VolumeBackup."""
 PROJECT_TAG = "cinderbank.io/project"
 """Only on a backup that was made without Kubernetes: the id of its OpenStack project."""
 IMPORTER_TAG = "cinderbank.io/imported-by"
 """Only on a backup that `bank import` has made: its owner, which is a host."""
-MAKER_TAGS = (OBJECT_TAG, NAMESPACE_UID_TAG, RUN_TAG, SET_SIZE_TAG, PROJECT_TAG, IMPORTER_TAG)
+MAKER_TAGS = (OBJECT_TAG, NAMESPACE_UID_TAG, RUN_TAG, SET_SIZE_TAG, PROJECT_TAG, IMPORTER_TAG, *RUN_TAGS)
 
 NOT_OWNER = "NotOwner"
 """The reason of a refusal to delete or adopt a backup of another owner."""
@@ -106,6 +117,17 @@ def run_of(tags: Mapping[str, str], backup_name: str) -> str | None:
     if in_set:
         return f"set/{in_set[:63]}"
     return f"batch/{tags[BATCH_TAG][:63]}" if tags.get(BATCH_TAG) else None
+
+
+def read_count(tags: Mapping[str, str], name: str) -> int:
+    """Returns 0 if the tag is missing or is not a number."""
+    text = tags.get(name, "")
+    return int(text) if text.isdecimal() and len(text) < 10 else 0
+
+
+def run_tags(tags: Mapping[str, str]) -> dict[str, str]:
+    """Returns the valid RUN_TAGS among these tags or annotations."""
+    return {name: str(count) for name in RUN_TAGS if (count := read_count(tags, name))}
 
 
 def origin_of(volume_id: str, volume_metadata: Mapping[str, str]) -> str:

@@ -24,6 +24,8 @@ RULES = [
     "bank/store/concurrency",
     "bank/catalog/name_resolution",
     "bank/catalog/divergence",
+    "bank/catalog/membership",
+    "bank/catalog/run_choice",
     "runs/pvc/interface",
     "runs/cleanup",
     "runs/conditions",

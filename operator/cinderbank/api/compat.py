@@ -10,6 +10,7 @@ from typing import Annotated, Any, Literal
 
 from pydantic import Field
 
+from cinderbank import lineage
 from cinderbank.api.backup_bank import PlainCopy
 from cinderbank.api.bank_check import CheckLevel
 from cinderbank.api.run_status import Progress
@@ -178,7 +179,7 @@ def has_ranges_as_objects(raw: Mapping[str, Any]) -> bool:
 
 # VolumeBackupPolicy.
 
-GROUP_TAG = "cinderbank.io/group"
+GROUP_TAG = lineage.GROUP_TAG
 """Tag of the backups of a policy with spec.group: the id of the group."""
 HistoryLimit = Annotated[int, Field(ge=0, le=100)]
 

@@ -15,6 +15,7 @@ To mypy a view is its model. It has only the fields of the model, not its method
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from dataclasses import fields
 from datetime import UTC, datetime
 from enum import Enum
 from functools import cache
@@ -32,6 +33,7 @@ from cinderbank.api.volume_backup import VOLUME_NAME_ANNOTATION, VolumeBackupSpe
 from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec, VolumeBackupPolicyStatus
 from cinderbank.api.volume_restore import VolumeRestoreSpec, VolumeRestoreStatus
 from cinderbank.api.volume_standby import VolumeStandbySpec, VolumeStandbyStatus
+from cinderbank.facts import RunBackup
 from cinderbank.model import ApiModel, Condition, Conditions, Time
 from cinderbank.runs.state import Phase
 
@@ -171,6 +173,11 @@ class VolumeBackupPolicy(Object[VolumeBackupPolicySpec, VolumeBackupPolicyStatus
 
 class VolumeRestore(Object[VolumeRestoreSpec, VolumeRestoreStatus]):
     spec_model, status_model = VolumeRestoreSpec, VolumeRestoreStatus
+
+    def run_history(self) -> list[RunBackup]:
+        """Returns status.resolved.history, as `choose_backups` takes it."""
+        listed = self.status.resolved.history if self.status.resolved else None
+        return [RunBackup(*(getattr(each, it.name) for it in fields(RunBackup))) for each in listed or ()]
 
 
 class VolumeStandby(Object[VolumeStandbySpec, VolumeStandbyStatus]):

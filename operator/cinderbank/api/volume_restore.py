@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import abc
+from dataclasses import replace
 from typing import Annotated, Literal, Self
 
 from pydantic import BeforeValidator, Field, PlainSerializer, WithJsonSchema, model_validator
@@ -161,6 +162,36 @@ _WHY = (
 )
 
 
+class RunBackup(ApiModel):
+    """A usable backup, and the state of its run in the bank."""
+
+    site: SiteName
+    """Site that wrote the backup."""
+    backup_id: BackupULID
+    """ID of the backup."""
+    volume_id: Word
+    """ID of the backed-up volume."""
+    snapshot_at: Time = Field(alias="snapshotTime")
+    """Time of the snapshot."""
+    run: Word
+    """POLICY/TIME, set/NAME or batch/ID, or the ID of a backup that was made alone."""
+    original_run: Word
+    """The run whose failed backups this one repeats, or else the same as run."""
+    policy: Word = ""
+    """NAMESPACE/NAME of the policy that made the backup."""
+    group: Word = ""
+    """The consistency group of the backup, if it has one."""
+    number: Count = 0
+    """Sequence number of the run in its policy, or 0."""
+    is_complete: bool = Field(alias="complete", default=False)
+    """True if the run was checked, and the bank has a usable backup of each of its volumes. The check stops at the
+    newest complete run."""
+    members: Annotated[tuple[Word, ...], Field(max_length=facts.MAX_LISTED_MEMBERS)] = ()
+    """IDs of the volumes of the consistency group, if the run is complete."""
+    missing: Word = ""
+    """The volumes that the run lacks, if it was checked."""
+
+
 class Resolved(ApiModel):
     """The backup that spec.source names. It is determined once."""
 
@@ -178,6 +209,9 @@ class Resolved(ApiModel):
     """Human-readable description of the search."""
     warnings: Warnings = ()
     """Warnings about newer backups that were skipped, and about other volumes that you may have meant."""
+    history: Annotated[tuple[RunBackup, ...], Field(max_length=facts.MAX_HISTORY)] | None = None
+    """The selected backup and those before it, from which a restore of several volumes chooses one run. Set only for a
+    selector, in a dry run or with the mode Reserve."""
 
 
 class Placement(ApiModel):
@@ -624,6 +658,9 @@ class VolumeRestoreSpec(ApiModel):
     project, volume type and zone, and applies what is missing. Never leaves the standby alone, for a practice restore.
     AsIs takes the standby's recovery point without reading the bank. Update is set only by a VolumeStandby. See
     docs/standby.md."""
+    allow_unverified: bool | None = None
+    """With standby AsIs, also takes a volume whose record in Cinder has changed since its last update. Somebody may have
+    written to such a volume, but some storage drivers also change all records when they start."""
     cancel: CancelSwitch = False
     timeouts: Timeouts = Timeouts()
     """Timeouts of the individual steps, for example 90s, 15m or 1h30m."""
@@ -635,6 +672,8 @@ class VolumeRestoreSpec(ApiModel):
         target, bank = self.target, self.source.bank
         claim = self.target.persistent_volume_claim
         selector = None if bank is None or bank.selector is None else bank.selector.to(BackupSelector)
+        if selector and (self.dry_run or (claim and claim.mode is ClaimMode.RESERVE)):
+            selector = replace(selector, with_history=True)
         return RestoreRequest(
             backup_id=backup_id,
             volume_name=target.name or "",
@@ -680,6 +719,7 @@ VOLUME_RESTORE = Resource(
         Column("Target", ".spec.target.name", "Requested name of the new volume"),
         Column("Verified", condition_path("Verified"), "Result of a drill: True if the data matches the backup"),
         Column("Claim", ".status.persistentVolumeClaim.name", "The PVC that gets the new volume", wide=True),
+        Column("Standby-Of", ".status.standby.source", "The PVC or volume whose standby is updated or taken"),
         Column("Snapshot-Time", ".status.snapshotTime", "Time of the snapshot", type="date"),
         AGE,
         Column("Transport", ".status.transport", "Device, Raw or Qcow2", wide=True),

@@ -22,8 +22,8 @@ MOST_PODS = 16
 """For each hook."""
 
 SET_TAG = lineage.SET_TAG
-TOGETHER_TAG = "cinderbank.io/together"
-CONSISTENT_TAG = "cinderbank.io/consistent"
+TOGETHER_TAG = lineage.TOGETHER_TAG
+CONSISTENT_TAG = lineage.CONSISTENT_TAG
 
 
 class OnError(StrEnum):

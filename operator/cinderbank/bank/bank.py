@@ -11,7 +11,7 @@ import logging
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
-from dataclasses import KW_ONLY, dataclass
+from dataclasses import KW_ONLY, dataclass, replace
 from datetime import UTC, datetime
 from functools import partial
 from itertools import islice
@@ -48,7 +48,7 @@ from cinderbank.bank.store.interface import (
 )
 from cinderbank.bank.store.versions import SEE_THE_PAST, VersionedStore, versioned
 from cinderbank.errors import CinderbankError, DataCorrupt, Forbidden, InvalidSpec, SourceGone, StoreFull, Unsupported
-from cinderbank.facts import BackupId, BackupSelector, BankFacts, ChunksFound, Selection, VolumeId
+from cinderbank.facts import BackupId, BackupSelector, BankFacts, Chosen, ChunksFound, Selection, VolumeId
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.ports.cloud import Secret
 
@@ -416,7 +416,11 @@ class StoredBank:
         def look(key: layout.SealKey) -> ChunksFound:
             return find_chunks(store, *key.session, self.keys)
 
-        return Search(store, self.site, selector, self.keys, look, self.now(), self._recall).select()
+        search = Search(store, self.site, selector, self.keys, look, self.now(), self._recall)
+        found = search.select()
+        if selector.with_history and isinstance(found, Chosen):
+            return replace(found, history=search.read_history(found, self.within(LOOK_SECONDS)))
+        return found
 
     def doubt_about(self, claim: tuple[str, str], bank_id: str) -> str:
         if self.at is not None:

@@ -23,7 +23,7 @@ from cinderbank.client.spec_overrides import merged
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import GIB, VolumeFacts
 from cinderbank.kube.objects import VOLUME_BACKUP, Raw
-from cinderbank.lineage import BATCH_TAG
+from cinderbank.lineage import BATCH_TAG, RUN_SIZE_TAG
 from cinderbank.policy.volume_selection import Pattern, select
 
 MOST_TAGS = 32
@@ -66,9 +66,6 @@ def backup(arguments: argparse.Namespace) -> int:
         if not (has_names or arguments.all):
             raise InvalidSpec("name what to back up, or use --all-volumes; `cinderbank backup --help` has examples")
         backend.require_writable(backup_spec(request, {}, bank, credentials))
-        if len(set(arguments.claim)) > 1 and len(arguments.tag) < MOST_TAGS:  # so that `restore --replace` sees one run
-            batch = {"tags": {BATCH_TAG: secrets.token_hex(8)}}
-            specs = {label: merged(batch, spec) for label, spec in specs.items()}
         if arguments.server:
             for label, own in backend.server_backups(arguments.server).items():
                 specs[label] = own | backup_spec(request, own["source"], bank, credentials)
@@ -81,10 +78,18 @@ def backup(arguments: argparse.Namespace) -> int:
         if named.project:
             say(f"Cloud: {named.project.whereabouts}")
         backend.prepare(VOLUME_BACKUP)
+        # The batch makes these backups one run. A local backup has none, because its spec identifies it when it resumes.
+        members = [label for label, spec in specs.items() if "set" not in spec and len(arguments.tag) < MOST_TAGS]
+        batch = {
+            "metadata": {"annotations": {RUN_SIZE_TAG: str(len(members))}},
+            "spec": {"tags": {BATCH_TAG: secrets.token_hex(8)}},
+        }
         orders = []
         for label, spec in specs.items():
             name = named.volumes[label].name if label in named.volumes else ""
-            orders.append(Order(spec, new(VOLUME_BACKUP, (arguments.all and name) or label, spec, name)))
+            body = new(VOLUME_BACKUP, (arguments.all and name) or label, spec, name)
+            is_batch = len(members) > 1 and label in members and not backend.is_local
+            orders.append(Order(spec, merged(batch, body) if is_batch else body))
         return backend.start(orders)
 
 

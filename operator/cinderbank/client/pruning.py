@@ -58,7 +58,6 @@ def _run_of(backup: BackupRow) -> str:
 def _child(backup: BackupRow, run_at: datetime, now: datetime) -> Child:
     point, server = backup.point, backup.server
     state = ChildState.LOST if point.problem else ChildState.WORKING if point.at > now + FUTURE else ChildState.GOOD
-    size = point.tags.get(lineage.SET_SIZE_TAG, "")[:3]
     return Child(
         point.key.backup_id,
         point.key.backup_id,
@@ -69,7 +68,9 @@ def _child(backup: BackupRow, run_at: datetime, now: datetime) -> Child:
         server_id=server.id if server else "",
         server_volumes=tuple(VolumeId(it.volume_id) for it in server.volumes if not it.excluded) if server else (),
         set_name=point.tags.get(lineage.SET_TAG, ""),
-        set_size=int(size) if size.isdecimal() else 1,
+        set_size=lineage.read_count(point.tags, lineage.SET_SIZE_TAG) or 1,
+        run_size=lineage.read_count(point.tags, lineage.RUN_SIZE_TAG),
+        has_volume_group=lineage.GROUP_TAG in point.tags,
         has_hooks=CONSISTENT_TAG in point.tags,
         is_consistent=point.tags.get(CONSISTENT_TAG) == "true",
         is_apart=point.tags.get(TOGETHER_TAG) == "false",

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from cinderbank.bank.layout import is_backup_id, is_uuid
-from cinderbank.client.cluster import kind_and_name
+from cinderbank.client.cluster import credentials_text, kind_and_name
 from cinderbank.client.spec_overrides import merged, with_fields
 from cinderbank.errors import InvalidSpec
 from cinderbank.kube.objects import RECOVERY_POINT, VOLUME_BACKUP, VOLUME_RESTORE, Raw
@@ -52,6 +52,22 @@ class RestoreRequest(RunRequest):
     map_zone: Sequence[tuple[str, str]] = ()
     standby: str | None = None
     """A key of STANDBY_MODES."""
+    same_run: bool = False
+    mixed_runs: bool = False
+
+    def options(self, option: str = "") -> list[str]:
+        """Returns the options for a suggested command with the same sources and targets. `option` selects its run."""
+        as_of = None if option.startswith("--as-of") or not self.as_of else self.as_of.isoformat()
+        given = {"site": self.site, "as-of": as_of, "volume-type": self.type, "availability-zone": self.zone}
+        given |= {
+            "standby": self.standby,
+            "credentials": credentials_text(self.credentials) if self.credentials else "",
+        }
+        given |= {"name": self.name, "to-pvc": self.to_claim, "size-gib": str(self.size_gib or "")}
+        pairs = {"tag": self.tag, "map-class": self.map_class, "map-type": self.map_type, "map-zone": self.map_zone}
+        words = [f"--{name}={value}" for name, value in given.items() if value]
+        words += [f"--{name}={key}={value}" for name, own in (pairs | {"set": self.set}).items() for key, value in own]
+        return [*words, option] if option else words
 
 
 STANDBY_MODES = {"auto": "Auto", "never": "Never", "as-is": "AsIs"}

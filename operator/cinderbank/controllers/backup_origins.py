@@ -45,15 +45,16 @@ def home_of(context: Context, namespace: str) -> Home | None:
 
 
 def maker_tags(raw: Raw, home: Home | None) -> dict[str, str]:
-    metadata, child = VolumeBackup(raw).metadata, child_of(raw)
+    backup, child = VolumeBackup(raw), child_of(raw)
+    metadata = backup.metadata
     tags = {lineage.OBJECT_TAG: f"{metadata.namespace}/{metadata.name}"}
     if home is not None:
         tags[lineage.NAMESPACE_UID_TAG] = home.uid
     if child is not None:
         tags[lineage.RUN_TAG] = run_label(child.run_at) if child.attempt is None else child.attempt.to_label()
-        if child.set_name:
-            tags[lineage.SET_SIZE_TAG] = str(child.set_size)
-    return tags
+    if backup.spec.set:
+        tags[lineage.SET_SIZE_TAG] = str(backup.spec.set.size)
+    return tags | lineage.run_tags(metadata.annotations)
 
 
 def earlier_of(

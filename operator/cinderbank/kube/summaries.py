@@ -14,6 +14,7 @@ from datetime import datetime
 from functools import lru_cache
 from typing import Any
 
+from cinderbank import lineage
 from cinderbank.api.backup_bank import BackupBankSpec, is_read_only
 from cinderbank.api.bank_status import COPIED, SYNC_ANNOTATION
 from cinderbank.api.run_status import ClaimStatus, Outcome, SourceVolume
@@ -263,6 +264,9 @@ def _child(run: Run) -> Child | None:
         is_adopted=isinstance(run, VolumeBackup) and bool(run.status.adopted or spec.backup_id),
         project=sys.intern(status.project or ""),
         created_at=metadata.creation_timestamp,
+        run_size=lineage.read_count(metadata.annotations, lineage.RUN_SIZE_TAG),
+        run_number=lineage.read_count(metadata.annotations, lineage.RUN_NUMBER_TAG),
+        has_volume_group=lineage.GROUP_TAG in spec.tags,
         left_kinds=tuple(each.kind for each in status.temporaries if left and each.kind in ("snapshot", "volume")),
     )
 

@@ -8,6 +8,7 @@
 | `RUN` | all backups of a run | |
 | `CONSISTENT` | one backup whose hooks held | counts if it has no hooks |
 | `FROZEN` | a run whose hooks held for all its backups at once | counts if it has no hooks |
+| `RESTORE` | the backups that a restore takes for a complete run (`bank.catalog.membership`) | |
 
 Groups are ranked for each volume, not by their members. So a group is replaced as soon as each of its volumes has a newer
 one, also after the selection, the server or the hooks have changed.
@@ -21,6 +22,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from enum import IntEnum, auto
 
+from cinderbank.bank.catalog.membership import Membership
 from cinderbank.facts import VolumeId
 from cinderbank.policy.volume_selection import Child, ChildState, newest_good
 
@@ -35,6 +37,7 @@ class Kind(IntEnum):
     CONSISTENT = auto()
     SET = auto()
     RUN = auto()
+    RESTORE = auto()
 
 
 BOUND = (Kind.SERVER, Kind.HOOKS)
@@ -64,8 +67,26 @@ def complete_groups(children: Iterable[Child], lines: Lines) -> list[Consistency
         expected |= present
         for kind, members in _of_run(run, has_skipped=len(present) < len(expected)):
             if kind in kinds:
-                found.append(ConsistencyGroup(kind, members, max(members, key=lambda c: (c.hold, c.point_at, c.name))))
-    return found[::-1]
+                found.append(_group(kind, members))
+    found += _restorable(child for _, run in sorted(runs.items()) for child in run)
+    return sorted(found, key=lambda each: each.head.run_at)[::-1]
+
+
+def _group(kind: Kind, members: Sequence[Child]) -> ConsistencyGroup:
+    return ConsistencyGroup(kind, members, max(members, key=lambda each: (each.hold, each.point_at, each.name)))
+
+
+def _restorable(children: Iterable[Child]) -> Iterator[ConsistencyGroup]:
+    """Servers, and runs that do not record their size, are covered by the other kinds."""
+    units: dict[object, dict[Membership, Child]] = defaultdict(dict)
+    for each in children:
+        if each.state is ChildState.GOOD and each.run_size > 1:
+            group = "policy" if each.has_hooks or each.has_volume_group else ""
+            member = Membership(each.volume_id, str(each.run_at), str(each.first_run_at), group, each.run_size)
+            units[member.unit][member] = each
+    for unit in units.values():
+        if next(iter(unit)).is_complete(unit):
+            yield _group(Kind.RESTORE, [*{each.volume_id: each for each in unit.values()}.values()])
 
 
 def _kinds_of(children: Sequence[Child]) -> set[Kind]:

@@ -231,6 +231,11 @@ class Child:
     left_kinds: tuple[str, ...] = field(default=(), kw_only=True)
     """Which of snapshot and volume its clean-up keeps failing to delete."""
     created_at: datetime | None = field(default=None, compare=False)
+    run_size: int = field(default=0, kw_only=True)
+    run_number: int = field(default=0, kw_only=True)
+    """See `lineage.RUN_TAGS`. Both are 0 for a backup of version 0.4.0 or earlier."""
+    has_volume_group: bool = field(default=False, kw_only=True)
+    """True if its policy has spec.group."""
 
     @property
     def first_run_at(self) -> datetime:
@@ -240,6 +245,12 @@ class Child:
 
 CREATED_ANNOTATION = "cinderbank.io/created-for-run-at"
 """On a backup that a policy creates long after the time of its run: when it did, as a `run_label`."""
+
+
+def run_number(children: Collection[Child], run_at: datetime) -> int:
+    """Returns the number that the backups of this run have, or else the next one."""
+    own = (each.run_number for each in children if each.first_run_at == run_at)
+    return max(own, default=max((each.run_number for each in children), default=0) + 1)
 
 
 def run_label(at: datetime) -> str:

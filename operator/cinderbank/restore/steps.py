@@ -33,7 +33,7 @@ from cinderbank.ports.ceph import RbdVolume
 from cinderbank.ports.jobs import RestoreTransfer
 from cinderbank.restore.placement import Offered, Placement, Plan, Survey, Wanted
 from cinderbank.restore.pvc_state import ClaimMode, Peer, Swap, SwapSet, Undone
-from cinderbank.restore.standby_state import Offer, StandbyMode, Standbys, StandbyUse
+from cinderbank.restore.standby_state import Offer, StandbyMode, Standbys, StandbyStage, StandbyUse
 from cinderbank.runs import intents
 from cinderbank.runs.cleanup import is_hopeless
 from cinderbank.runs.image_format import with_choice
@@ -140,6 +140,10 @@ class RestoreMemory(Memory):
     is_empty: bool | None = None
     """True if the claim gets an empty volume."""
     standby: StandbyUse | None = field(default=None, kw_only=True)
+
+    @property
+    def has_standby_volume(self) -> bool:
+        return self.standby is not None and self.standby.stage is not StandbyStage.RETURNED
 
 
 def target_gib(request: RestoreRequest, memory: RestoreMemory) -> int:
@@ -298,6 +302,7 @@ class Resolve(Step):
             NEWEST_THAT_FITS,
             chosen.message,
             chosen.warnings,
+            history=chosen.history,
         )
         return replace(memory, backup_id=chosen.backup_id, resolved=resolved)
 

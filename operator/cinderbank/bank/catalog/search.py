@@ -18,16 +18,19 @@ goes on from there.
 from __future__ import annotations
 
 import heapq
+import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
+from functools import cache
 from itertools import chain, islice
 from typing import TypeVar
 
 from cinderbank import lineage
 from cinderbank.bank.catalog import divergence, listing, selector, volume_listing
-from cinderbank.bank.catalog.name_resolution import is_younger
+from cinderbank.bank.catalog.name_resolution import SAME_RUN, holder_of, is_younger
+from cinderbank.bank.catalog.run_history import HistoryReader, RunMember
 from cinderbank.bank.catalog.search_cache import SearchCache, refreshed
 from cinderbank.bank.catalog.selector import Decision, Point, Volume
 from cinderbank.bank.catalog.volume_listing import SiteListing, TooManyError, VolumeListing
@@ -36,7 +39,17 @@ from cinderbank.bank.metadata import damage_reports, state
 from cinderbank.bank.metadata.keyring import Keyring
 from cinderbank.bank.store.interface import ObjectStore, OutOfTime, for_each
 from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec
-from cinderbank.facts import BackupId, BackupSelector, Chosen, ChunksFound, NoneChosen, PointKey, Selection, Warned
+from cinderbank.facts import (
+    BackupId,
+    BackupSelector,
+    Chosen,
+    ChunksFound,
+    NoneChosen,
+    PointKey,
+    RunBackup,
+    Selection,
+    Warned,
+)
 from cinderbank.ports.bank import Unreadable
 
 A = TypeVar("A")
@@ -104,6 +117,7 @@ class Search:
     """The listed backups."""
     _kept: dict[str, tuple[SiteListing, datetime]] = field(default_factory=dict)
     """The sites that an earlier search has listed, and when."""
+    _sites: dict[str, SiteListing] = field(default_factory=dict)
     _steady: set[Volume] = field(default_factory=set)
     """Volumes that count as never having had the claim."""
     _fetched: int = 0
@@ -190,6 +204,7 @@ class Search:
         self._recall.drop_old()
         for site in [self.selector.site] if self.selector.site else list(state.sites(self.store)):
             found, listed_at = self._recall.shelves(self.store, site, volume_id)
+            self._sites[site] = found
             if listed_at is not None:
                 self._kept[site] = found, listed_at
             if volume_id is None:
@@ -199,7 +214,7 @@ class Search:
                     refreshed(self.store, found, volume_id) if listed_at else found.shelf(volume_id)
                 )
         for site, backup_id, of in damage_reports.damaged_keys(self.store, self.here):
-            if (shelf := listed.get((site, of))) and (backup_id in shelf.ids or site in self._kept):
+            if site in self._sites and (site in self._kept or backup_id in self._sites[site].shelf(of).ids):
                 self._damaged.add((site, backup_id))
         self._volumes = {volume: shelf for volume, shelf in listed.items() if shelf.ids[0] and shelf.ids[0] < self._end}
 
@@ -447,6 +462,60 @@ class Search:
     def _is_proven(self, point: Point) -> bool:
         is_verified = point.key in self._verified or not self.selector.require_verified
         return is_verified and point.key not in self._unconfirmed
+
+    # The runs of the chosen volume
+
+    def read_history(self, chosen: Chosen, store: ObjectStore) -> tuple[RunBackup, ...]:
+        """Call it after `select`, with a store that has a new time limit. After OutOfTime, the next search continues."""
+        self.store, self._allowed = store, sys.maxsize
+        cached = self._recall.run_members
+
+        def list_site(site: str) -> SiteListing:
+            if site in self._kept and self.selector.volume_id:  # only the backups of that volume are up to date
+                return self._recall.shelves(store, site, None)[0]
+            return self._sites[site]
+
+        def read_usable(keys: Sequence[PointKey]) -> Iterator[RunMember]:
+            found = {key: cached.get(key) for key in keys if (key.site, key.backup_id) not in self._damaged}
+            new = [key for key, each in found.items() if each is None]
+            found.update(zip(new, for_each(self._read_member, new, READERS), strict=True))
+            return (it for it in found.values() if it and it.snapshot_at <= (self.selector.as_of or it.snapshot_at))
+
+        point = next(each for each in self._points() if each.key[:2] == (chosen.site, chosen.backup_id))
+        older = (each.key for each in self._backups_before(point))
+        return HistoryReader(cache(list_site), read_usable).history(chain([point.key], older))
+
+    def _backups_before(self, chosen: Point) -> Iterator[Point]:
+        """Yields the earlier matches of its volume, and then those that the same selector found before its restore."""
+
+        def matches(volume: Volume, until: datetime) -> Iterator[Point]:
+            recent = islice(self._in_time(volume), MAX_MANIFESTS // 4)
+            found = (it for it in recent if it.at <= until and it.key != chosen.key and not it.problem)
+            return (each for each in found if selector.has_tags(each, self.selector))
+
+        yield from matches(chosen.volume, chosen.at)
+        # Only the site that the data came from counts. After a failback, this site's old volumes are outdated.
+        parents = {each for each in self._volumes if each[1] == chosen.metadata.get(lineage.RESTORED_FROM)}
+        sites = {site for site, _ in parents}
+        if self._claim:
+            parents |= {it.volume for it in self._points() if it.origin == chosen.origin and it.key.site in sites}
+        born_at = holder_of(*chosen.volume, [chosen.at], {chosen.key.volume_id: chosen.metadata}).born_at
+        earlier = (matches(each, born_at + SAME_RUN) for each in sorted(parents - {chosen.volume}))
+        yield from heapq.merge(*earlier, key=lambda each: each.rank, reverse=True)
+
+    def _read_member(self, key: PointKey) -> RunMember | None:
+        try:
+            if (sealed := state.read_ok_seal(self.store, *key)) is None:
+                return None
+            manifest = state.sealed_manifest(self.store, sealed, self.keyring, state.MAX_CATALOG_MANIFEST_BYTES)
+        except CinderbankError as error:
+            if state.is_of_store(error):
+                raise
+            return None
+        member = RunMember.of(manifest.description)
+        if len(self._recall.run_members) < MAX_KEYS:
+            self._recall.run_members[key] = member
+        return member
 
     # Messages
 

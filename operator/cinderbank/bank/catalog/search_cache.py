@@ -23,6 +23,7 @@ from itertools import islice
 
 from cinderbank.bank import layout
 from cinderbank.bank.catalog import listing, selector, volume_listing
+from cinderbank.bank.catalog.run_history import RunMember
 from cinderbank.bank.catalog.selector import Point
 from cinderbank.bank.catalog.volume_listing import SiteListing, TooManyError, VolumeListing
 from cinderbank.bank.metadata import state
@@ -64,6 +65,8 @@ class SearchCache:
     """The sites of whose backups something is kept."""
     _points: dict[PointKey, Point] = field(default_factory=dict)
     _points_since: datetime | None = None
+    run_members: dict[PointKey, RunMember] = field(default_factory=dict)
+    """Kept for POINT_AGE at a site of any size, because the dry runs of a command all read the same runs."""
 
     def shelves(self, store: ObjectStore, site: str, volume_id: VolumeId | None) -> tuple[SiteListing, datetime | None]:
         """The backups of a site, at least those of `volume_id`. With them the time of the listing, if it is a kept one:
@@ -131,7 +134,7 @@ class SearchCache:
     def drop_old(self) -> None:
         """Called before each search. A manifest never changes, but it can be damaged or lost."""
         if self._points_since is None or not self._is_within(POINT_AGE, self._points_since):
-            self._points, self._points_since = {}, self.now()
+            self._points, self.run_members, self._points_since = {}, {}, self.now()
 
     def _is_within(self, age: timedelta, moment: datetime) -> bool:
         return moment <= self.now() <= moment + age

@@ -31,7 +31,6 @@ from cinderbank.client.catalog.sync import Synced, synced
 from cinderbank.client.cluster import Cluster, title
 from cinderbank.client.policy.specs import selecting
 from cinderbank.client.restore.dry_run import Planned, plan, volumes_in, with_lost
-from cinderbank.client.restore.mixed_runs import with_runs_apart
 from cinderbank.client.restore.plan import RestorePlan, start_plan
 from cinderbank.client.standby import only_other_site
 from cinderbank.errors import Forbidden, InvalidSpec
@@ -152,11 +151,7 @@ class InCluster:
         return spec | {"cloudCredentialsRef": dict(stored(VolumeBackup(made_by).spec.cloud_credentials_ref))}
 
     def with_known_backups(self, plans: list[Planned]) -> list[Planned]:
-        plans = self.with_lost(plans)
-        if len(plans) > 1 and _has_selector(plans):
-            with suppress(Forbidden):
-                plans = with_runs_apart(plans, self.cluster.all(VOLUME_BACKUP))
-        return plans
+        return self.with_lost(plans)
 
     def with_lost(self, plans: list[Planned]) -> list[Planned]:
         """Adds a warning for each newer VolumeBackup whose backup is not in this bank."""

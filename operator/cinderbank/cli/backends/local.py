@@ -31,6 +31,7 @@ from cinderbank.cli.backends.interface import Catalog, Finish, Order, Project
 from cinderbank.cli.bank_config.file import BankFile, opened_bank
 from cinderbank.cli.bank_config.location import FILE_VARIABLE, file_or_url
 from cinderbank.cli.ceph_options import ceph_files
+from cinderbank.cli.cluster import command
 from cinderbank.cli.exit_codes import BUG, INTERRUPTED, OK, TRY_AGAIN
 from cinderbank.cli.output.formats import say
 from cinderbank.cli.progress import Progress, report
@@ -180,6 +181,9 @@ class Local:
 
     def catalogue(self) -> Catalog:
         return Catalog(from_bank.in_bank(self._bank, MOST_MANIFESTS))
+
+    def suggest(self, *words: str) -> str:
+        return command(self._arguments, *words)
 
     def gaps(self) -> list[Warned]:
         return []

@@ -20,7 +20,7 @@ from cinderbank.cli.backends.select import (
 from cinderbank.cli.cluster import cluster_of, print_labeled
 from cinderbank.cli.command import AGREEMENT, SITE_NAME, Option, names, number, options, pairs
 from cinderbank.cli.exit_codes import FAILED, OK
-from cinderbank.cli.restore.confirm import review
+from cinderbank.cli.restore.confirm import remind, review
 from cinderbank.cli.restore.pvc_options import NEED_CLUSTER, OF_CLAIMS, check_claim_options, given, label_of
 from cinderbank.cli.restore.reserve import reserve
 from cinderbank.cli.restore.swap import replace, undo
@@ -110,7 +110,7 @@ def restore(arguments: argparse.Namespace) -> int:
       cinderbank restore db --as-of "yesterday 18:00" --name db-old --wait
       cinderbank restore --pvc data --to-pvc data-copy --wait
       cinderbank restore --all-volumes --site paris-1 --dry-run
-      cinderbank restore --all-pvcs --all-namespaces --wait
+      cinderbank restore --all-pvcs --all-namespaces --same-run --wait
     """
     _check_server_options(arguments)
     check_claim_options(arguments)
@@ -176,4 +176,6 @@ def _start(backend: Backend, plan: RestorePlan, arguments: argparse.Namespace, f
     if not (plan.objects or plan.existing):
         return code
     # If only a part of a set continues, there is no server to create.
-    return backend.restore(plan, finish if code == OK else None) or code
+    code = backend.restore(plan, finish if code == OK else None) or code
+    remind(plan)
+    return code

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import sys
+from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from contextlib import redirect_stdout
 from dataclasses import asdict
@@ -12,6 +13,7 @@ from cinderbank.cli.cluster import print_labeled, problem_lines
 from cinderbank.cli.exit_codes import FAILED, OK
 from cinderbank.cli.output.formats import Row, print_json, print_table, say
 from cinderbank.cli.output.streams import loss_of
+from cinderbank.client.restore.choice import NO_COMMON_RUN
 from cinderbank.client.restore.plan import PlanTable, RestorePlan
 from cinderbank.client.times import told
 
@@ -60,8 +62,19 @@ def show_sheet(
         print_labeled(
             [*(("Cloud:", each) for each in sheet.clouds), *lines, *(("Warning:", text) for text in sheet.warnings)]
         )
+        labels: dict[object, list[str]] = defaultdict(list)
         for label, problem in sheet.problems.items():
-            print_labeled([("Not possible:", label), *problem_lines(problem)])
+            labels[problem if problem.reason == NO_COMMON_RUN else label].append(label)
+        for own in labels.values():
+            print_labeled([("Not possible:", ", ".join(own)), *problem_lines(sheet.problems[own[0]])])
+        print_labeled(("Attention:", text) for text in sheet.reminders)
+
+
+def remind(plan: PlanTable) -> None:
+    """Repeats after the progress output that runs are mixed, newer backups are skipped, or a group is left out."""
+    refused = dict.fromkeys(it for it in plan.problems.values() if it.reason == NO_COMMON_RUN)
+    print_labeled((("Attention:", text) for text in plan.reminders), sys.stderr)
+    print_labeled((("Not restored:", f"{each.message}. {each.action}") for each in refused), sys.stderr)
 
 
 def confirmed(count: int, arguments: argparse.Namespace, pods: Sequence[str] | None = None) -> bool:

@@ -52,7 +52,8 @@ OF_CLAIMS = (
     ],
     Option("--statefulset", metavar="NAME", help="with --replace or --undo: select all PVCs of this StatefulSet"),
     Option("-l", "--selector", metavar="LABELS", help="with --replace or --undo: select the PVCs with these labels"),
-    _flag("--mixed-runs", text="with --replace: use the newest backup of each PVC, even from different runs"),
+    _flag("--same-run", text="use the newest complete run of each policy, if it is at most two runs back"),
+    _flag("--mixed-runs", text="use the newest backup of each volume, even from different runs; overrides --same-run"),
     _flag("-A", "--all-namespaces", text="with --all-pvcs: restore every namespace, each from its own BackupBank"),
     *MAPPING_OPTIONS,
 )
@@ -64,20 +65,20 @@ NEED_CLUSTER = (*_ACTIONS, "--map-namespace", "--map-class")
 _NEEDS = {
     "--statefulset": ("--replace", "--undo"),
     "--selector": ("--replace", "--undo"),
-    "--mixed-runs": ("--replace",),
     "--claims": ("--all",),
     "--reserve": ("--pvc",),
     "--all-namespaces": ("--all-pvcs",),
     "--map-namespace": ("--pvc", "--all-pvcs", "--replace"),
 }
 """An option needs one of these."""
-_OF_BACKUP = ("--as-of", "--site", "--tag", "--mixed-runs")
+_OF_BACKUP = ("--as-of", "--site", "--tag", "--mixed-runs", "--same-run")
 _OF_VOLUME = ("--name", "--to-pvc", "--volume-type", "--availability-zone", "--size-gib", "--standby", *_MAPPINGS)
 _EXCLUDES = {
     "--replace": ("--all-volumes", "--server"),
     "--undo": ("--all-volumes", "--server", *_OF_BACKUP, *_OF_VOLUME),
     "--all-pvcs": ("--pvc", "--server", "--name", "--to-pvc", "--size-gib"),
     "--reserve": ("--all-volumes", "--server"),
+    "--mixed-runs": ("--server",),
     "--all-namespaces": ("--namespace",),
     "--statefulset": ("--pvc", "--selector", "--to-pvc"),
     "--selector": ("--pvc", "--to-pvc"),

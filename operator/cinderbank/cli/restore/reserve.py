@@ -11,13 +11,14 @@ from cinderbank.cli.backends.select import request_of
 from cinderbank.cli.exit_codes import FAILED, OK, TRY_AGAIN
 from cinderbank.cli.output.formats import print_json, say
 from cinderbank.cli.progress import report
-from cinderbank.cli.restore.confirm import review
+from cinderbank.cli.restore.confirm import remind, review
 from cinderbank.client.advice import has_delivered, is_stalled
 from cinderbank.client.cluster import Cluster, title
+from cinderbank.client.pvc.existing_data import OTHER_BACKUP
 from cinderbank.client.pvc.plan_reservations import outlook_of, plan_reservations
 from cinderbank.client.restore.plan import RestorePlan, start_plan
 from cinderbank.client.restore.requests import AllPvcsRequest, ReserveRequest
-from cinderbank.errors import CinderbankError
+from cinderbank.errors import CinderbankError, format_names
 from cinderbank.kube.objects import Raw
 
 
@@ -37,13 +38,14 @@ def reserve(backend: InCluster, arguments: argparse.Namespace) -> int:
             say(f"Namespace {namespace} is not complete: {error.reason}: {error.message}")
             code = FAILED
         parts[namespace] = replace(part, existing=restores)
-    return _conclude(backend.cluster, parts, request, arguments, code)
+    return _conclude(backend.cluster, replace(plan, namespaces=parts), request, arguments, code)
 
 
 def _conclude(
-    cluster: Cluster, parts: dict[str, RestorePlan], request: ReserveRequest, arguments: argparse.Namespace, code: int
+    cluster: Cluster, plan: RestorePlan, request: ReserveRequest, arguments: argparse.Namespace, code: int
 ) -> int:
     """Follows the restores if that was asked for, and says whether the sync may begin."""
+    parts = dict(plan.namespaces)
     began, waits = time.monotonic(), bool(arguments.wait or arguments.timeout)
     for namespace, part in parts.items():
         if waits and part.existing:
@@ -59,13 +61,18 @@ def _conclude(
     elif restores:
         print(*map(title, restores), sep="\n", flush=True)
     outlook = outlook_of(parts, request)
+    if restores:
+        remind(plan)
     if not all(map(_has_answer, restores)):
         say("The work continues in the cluster. Do not sync yet: run the same command with --wait first.")
         return TRY_AGAIN if waits else FAILED if outlook.problems else code
+    if other := [label for label, each in plan.problems.items() if each.reason == OTHER_BACKUP]:
+        say(f"Do not sync yet: these PVCs have another backup than this command would restore: {format_names(other)}.")
+        return FAILED
     if code or not all(map(has_delivered, restores)):
         say(
             "Not every PVC has its restored volume, so a PVC that is created now may get an empty volume."
-            " Run the same command to retry."
+            " Follow the advice above, or run the same command to retry."
         )
         return FAILED
     say(f"Every volume is reserved for its PVC, or bound to it. {outlook.verdict()}")

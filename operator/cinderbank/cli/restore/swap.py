@@ -15,7 +15,7 @@ from cinderbank.cli.backends.select import request_of
 from cinderbank.cli.cluster import command, print_labeled
 from cinderbank.cli.exit_codes import FAILED, OK, TRY_AGAIN
 from cinderbank.cli.output.formats import print_json, print_table, say
-from cinderbank.cli.restore.confirm import review, show_sheet
+from cinderbank.cli.restore.confirm import remind, review, show_sheet
 from cinderbank.client.advice import is_ready, is_stalled
 from cinderbank.client.cluster import Cluster
 from cinderbank.client.pvc.plan_rollback_and_undo import plan_rollback, plan_undo
@@ -57,7 +57,9 @@ def run_swap(cluster: Cluster, arguments: argparse.Namespace, planner: Callable[
     except BaseException:
         say("No volume is replaced until all VolumeRestores of the set exist. Run the same command to continue.")
         raise
-    return _follow(cluster, arguments, created)
+    code = _follow(cluster, arguments, created)
+    remind(plan)
+    return code
 
 
 def _continue(cluster: Cluster, arguments: argparse.Namespace, found: Swap, state: str) -> int:

@@ -12,7 +12,6 @@ from cinderbank.bank.catalog.name_resolution import ORIGINAL_ENDED
 from cinderbank.bank.catalog.selector import Point, by_volume
 from cinderbank.client.advice import Problem
 from cinderbank.client.pvc.swaps import ClaimRestore, History, inheriting, named
-from cinderbank.client.restore.common_run import apart, run_of
 from cinderbank.client.restore.dry_run import Planned
 from cinderbank.client.spec_overrides import merged
 from cinderbank.facts import Warned
@@ -77,17 +76,6 @@ def is_restored(history: History, claim: str, volume: str) -> bool:
     return not maker.view.status.is_empty if maker else volume.startswith(persistent_volume_name(""))
 
 
-def other_data(restore: ClaimRestore | None, site: str | None, as_of: datetime | None) -> str:
-    """Says why --site or --as-of rule out the backup of an earlier restore. Empty if they do not."""
-    if restore is None or (resolved := restore.view.status.resolved) is None:
-        return ""
-    if as_of and resolved.snapshot_at > as_of:
-        return f"{restore.title} restores the snapshot of {resolved.snapshot_at:%Y-%m-%d %H:%M:%S}Z, later than --as-of"
-    if site and resolved.site != site:
-        return f"{restore.title} restores a backup of site {resolved.site}, not of {site}"
-    return ""
-
-
 def other_volume(volume: str, replace_command: str, waiting: ClaimRestore | None) -> Problem:
     first = f"Cancel {waiting.title}. Then " if waiting else ""
     return Problem(
@@ -111,12 +99,11 @@ def reservation(history: History, planned: Planned) -> Raw:
     return named(claim, [each.view.metadata.uid for each in history.into(claim)], planned.body["spec"])
 
 
-def with_doubts(plans: Sequence[Planned], last_at: Mapping[str, datetime]) -> list[Planned]:
-    """Adds warnings to the plans of one namespace. `last_at` has the time of the last backup of each site."""
+def with_source_warnings(plans: Sequence[Planned], last_at: Mapping[str, datetime]) -> list[Planned]:
+    """Warns of old backups and of several sites. `last_at` has the time of the last backup of each site."""
     possible = [each for each in plans if not each.problem]
     newest = max((each.resolved.snapshot_at for each in possible), default=None)
     warnings: dict[str, list[Warned]] = defaultdict(list)
-    policies: dict[str, list[Planned]] = defaultdict(list)
     for each in possible:
         assert newest is not None
         behind = max(newest, last_at.get(each.resolved.site, newest)) - each.resolved.snapshot_at
@@ -126,12 +113,6 @@ def with_doubts(plans: Sequence[Planned], last_at: Mapping[str, datetime]) -> li
                 " others. If the PVC was deleted on purpose, delete its VolumeRestore"
             )
             warnings[each.label].append(Warned("ClaimMayBeGone", message))
-        elif "/" in (run := run_of(each)[1]):
-            policies[run.partition("/")[0]].append(each)
-    for own in policies.values():
-        differ = apart(own)
-        for each in own:
-            warnings[each.label] += differ
     if len(sites := sorted({each.resolved.site for each in possible})) > 1:
         several = Warned("SeveralSites", f"the PVCs are from the sites {', '.join(sites)}; --site selects one of them")
         for each in possible:

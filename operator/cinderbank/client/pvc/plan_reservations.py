@@ -12,18 +12,28 @@ from datetime import datetime
 from functools import partial
 
 from cinderbank.api.view import BackupBank
+from cinderbank.bank.catalog.run_choice import choose_backups
 from cinderbank.bank.catalog.selector import Point, diverged, has_tags, is_in_time
 from cinderbank.client.advice import Problem, explained
-from cinderbank.client.pvc import disaster_recovery, operator_managed
+from cinderbank.client.pvc import disaster_recovery, existing_data, operator_managed
 from cinderbank.client.pvc.lookup import owners_of_claims, volumes_of_claims
 from cinderbank.client.pvc.swaps import ClaimRestore, History
 from cinderbank.client.restore.backend import ClusterBackend
+from cinderbank.client.restore.choice import (
+    NO_COMMON_RUN,
+    apply_choice,
+    histories_of,
+    mode_of,
+    with_refusals,
+    with_warnings,
+)
 from cinderbank.client.restore.dry_run import Planned
-from cinderbank.client.restore.plan import RestorePlan
+from cinderbank.client.restore.plan import RestorePlan, reminders_of
 from cinderbank.client.restore.requests import AllPvcsRequest, ReserveRequest, require_one_volume
 from cinderbank.client.run_specs import claim_spec, claims_named
+from cinderbank.client.spec_overrides import merged
 from cinderbank.errors import CinderbankError, InvalidSpec, format_names
-from cinderbank.facts import BackupSelector
+from cinderbank.facts import BackupSelector, RunBackup
 from cinderbank.kube.objects import BACKUP_BANK, VOLUME_RESTORE, Raw
 from cinderbank.restore.pvc_state import ClaimMode
 
@@ -37,11 +47,36 @@ class _Part:
 
     backend: ClusterBackend
     history: History
+    sources: Mapping[str, tuple[str, str]]
+    other_banks: Mapping[str, str]
+    existing: dict[str, existing_data.ExistingData] = field(default_factory=dict)
+    """The PVCs that are bound, or have a running restore."""
+    lookups: Mapping[str, Planned] = field(default_factory=dict)
+    """Their dry runs, which are never started."""
+    chosen: Mapping[str, RunBackup] = field(default_factory=dict)
     plans: list[Planned] = field(default_factory=list)
     restores: dict[str, Raw] = field(default_factory=dict)
     """Those that exist, and are followed."""
     created: list[Raw] = field(default_factory=list)
     """Those that have ended, and have created their PVCs."""
+
+    def keep(self, label: str, data: existing_data.ExistingData) -> str:
+        """Accepts what the PVC has, and returns the note for the plan."""
+        if data.running:
+            self.restores[label] = data.running.raw
+            taken = f", from the snapshot of {data.snapshot_at:%Y-%m-%d %H:%M:%S}Z" if data.site else ""
+            return f"{label} already has {data.running.title}{taken}; to choose another backup, cancel that restore"
+        maker = disaster_recovery.maker_of(self.history, label.partition("/")[2], data.volume)
+        self.created += [maker.raw] if maker and maker.target.mode is ClaimMode.CREATE else []
+        return f"{label} is skipped: it is bound to the restored volume {data.volume}, and may have been written since"
+
+    def command(self, request: ReserveRequest, start: Sequence[str], labels: Sequence[str], option: str) -> str:
+        """Returns a command for these PVCs, with the options of the request and `option`."""
+        claims, words = [each.partition("/")[2] for each in labels], [*start]
+        for namespace, name in (self.sources[each] for each in claims):
+            words += ["--pvc", name if namespace == self.backend.namespace else f"{namespace}/{name}"]
+        bank = self.other_banks.get(claims[0]) or request.bank
+        return self.backend.suggest(*words, *request.options(option), *[f"--bank={bank}"] * bool(bank))
 
     def to_plan(self) -> RestorePlan:
         possible = [each for each in self.plans if not each.problem]
@@ -69,6 +104,8 @@ class _Survey:
     """The namespaces whose own banks have PVCs for them, or have a problem."""
     in_own_banks: dict[str, set[str]] = field(default_factory=dict)
     """Those PVCs."""
+    catalog: dict[tuple[str, tuple[str, str] | None], list[Point]] = field(default_factory=dict)
+    """The backups of each source PVC in the up-to-date catalogs of a namespace."""
 
     def add_bank(self, backend: ClusterBackend, *, may_be_empty: bool = False) -> None:
         """Plans the PVCs that the bank of this namespace has for it."""
@@ -78,6 +115,7 @@ class _Survey:
         if points or backend.gaps() or not may_be_empty:
             # It refuses a catalog that may lack volumes, and a site that the bank does not have.
             backend.volumes(request.site or min((each.key.site for each in every), default=None))
+        self._note_catalog(backend, points)
         found = disaster_recovery.contents_of(points, dict(request.map_namespace))
         for each, claims in found.claims.items():
             self.in_banks.setdefault(each, set()).update(claims)
@@ -146,6 +184,7 @@ class _Survey:
             other = backend.for_bank(backend.namespace, name)
             self.notes += [each.message for each in other.gaps()]
             points = [each for each in other.history() if request.site in (None, each.key.site)]
+            self._note_catalog(other, [each for each in points if each.last_claim and each.last_claim[1] not in own])
             claims = disaster_recovery.contents_of(points, dict(request.map_namespace)).claims.get(
                 backend.namespace, {}
             )
@@ -182,52 +221,69 @@ class _Survey:
         the BackupBank of those that the bank of `backend` lacks."""
         # In this order: a restore that ends in between is seen at work, or its claim as bound.
         history, volumes = History(backend.cluster.all(VOLUME_RESTORE)), volumes_of_claims(backend.cluster)
-        part, specs, request = _Part(backend, history), {}, self.request
+        part, specs, request = _Part(backend, history, sources, other_banks), {}, self.request
         for claim, source in sources.items():
-            label, volume = f"{backend.namespace}/{claim}", volumes.get(claim)
-            begun, bank = history.at_work(claim), other_banks.get(claim)
-            maker = disaster_recovery.maker_of(history, claim, volume) if volume else None
-            replacing = partial(self._replacing, backend, claim, source, bank)
-            if volume and not disaster_recovery.is_restored(history, claim, volume):
-                self.problems[label] = disaster_recovery.other_volume(volume, replacing(), begun)
-            elif why := disaster_recovery.other_data(begun or maker, request.site, request.as_of):
-                way = f"{replacing()} replaces the volume and retains the current one."
-                if begun and not volume:
-                    cancel = backend.suggest("cancel", begun.title)
-                    way = f"Run {cancel}, and then run this command again."
-                self.problems[label] = replace(explained("ClaimHasOtherBackup", why), action=way)
-            elif begun:
-                part.restores[label] = begun.raw
-                taken = begun.view.status.snapshot_taken_at
-                of = f", from the snapshot of {taken:%Y-%m-%d %H:%M:%S}Z" if taken else ""
-                self.notes.append(
-                    f"{label} already has {begun.title}{of}; to choose another backup, cancel that restore"
-                )
-            elif volume:
-                part.created += [maker.raw] if maker and maker.target.mode is ClaimMode.CREATE else []
-                self.notes.append(f"{label} is skipped: it is bound to the restored volume {volume}")
+            label, bank = f"{backend.namespace}/{claim}", other_banks.get(claim)
+            spec = claim_spec(request, bank or backend.bank_name, backend.credentials, source)
+            if data := existing_data.read_existing(backend.cluster, history, claim, volumes.get(claim, "")):
+                part.existing[label] = data
+                if existing_data.needs_dry_run(data, request, self.catalog.get((backend.namespace, source), ())):
+                    # This dry run only finds the backup, so it must not fail because the PVC exists.
+                    specs[label] = merged(spec, {"target": {"persistentVolumeClaim": None}})
             elif bank:
                 why = f"BackupBank {bank} has this PVC, and {backend.bank_name} does not"
                 self.problems[label] = explained("ClaimInOtherBank", why)
             else:
-                spec = claim_spec(request, backend.bank_name, backend.credentials, source)
                 specs[label] = disaster_recovery.reserving(spec, claim)
-        if specs:
-            part.plans = disaster_recovery.with_doubts(backend.with_lost(backend.plan(specs)), last_at)
+        plans = backend.with_lost(backend.plan(specs)) if specs else []
+        managed = {each.label for each in plans if _minds_creators(request) and operator_managed.needs_claim(each)}
+
+        def command(labels: Sequence[str], option: str) -> str:
+            if any(each in part.existing and part.existing[each].volume for each in labels):
+                return part.command(request, ["rollback"], labels, option)
+            return part.command(
+                request, ["restore", *["--reserve"] * managed.isdisjoint(labels), "--wait"], labels, option
+            )
+
+        choice = choose_backups(histories_of(plans), mode_of(request))
+        plans, part.chosen = with_refusals(plans, choice, command), choice.backups
+        part.lookups = {
+            each.label: each for each in with_warnings(plans, choice, request) if each.label in part.existing
+        }
+        new = apply_choice(backend, request, [each for each in plans if each.label not in part.existing], choice)
+        part.plans = disaster_recovery.with_source_warnings(new, last_at)
         self.parts.append(part)
 
-    def _replacing(self, backend: ClusterBackend, claim: str, source: tuple[str, str], bank: str | None) -> str:
-        """The command that gives a bound PVC the backup that was asked for."""
-        request = self.request
-        words = ["--pvc", source[1] if source[0] == backend.namespace else "/".join(source)]
-        words += ["--to-pvc", claim] if claim != source[1] else []
-        given = {"site": request.site, "as-of": request.as_of_text, "bank": bank or request.bank}
-        given |= {"volume-type": request.type, "availability-zone": request.zone}
-        words += [f"--{name}={value}" for name, value in given.items() if value]
-        words += [f"--tag={name}={value}" for name, value in request.tag]
-        mappings = {"class": request.map_class, "type": request.map_type, "zone": request.map_zone}
-        words += [f"--map-{name}={old}={new}" for name, pairs in mappings.items() for old, new in pairs]
-        return backend.suggest("rollback", *words)
+    def check_existing(self, part: _Part) -> None:
+        """Reports each PVC that has other data than a first run of the command would give it. Call it after all
+        namespaces are planned, because one --as-of has to keep the data of all."""
+        conflicts = {}
+        for label, data in part.existing.items():
+            if problem := existing_data.conflict_of(
+                data, self.request, part.lookups.get(label), part.chosen.get(label)
+            ):
+                conflicts[label] = problem
+            else:
+                self.notes.append(part.keep(label, data))
+        rollback = partial(part.command, self.request, ["rollback"])
+        bound = {label: it for label, it in part.lookups.items() if label in conflicts and part.existing[label].volume}
+        rollbacks = dict(existing_data.rollback_commands(bound, part.chosen, rollback))
+        times = [it.snapshot_at for each in self.parts for it in each.existing.values()] if conflicts else []
+        for label, problem in conflicts.items():
+            data, command = part.existing[label], rollbacks.get(label) or rollback([label], "")
+            if not data.is_restored:
+                self.problems[label] = disaster_recovery.other_volume(data.volume, command, data.running)
+            elif problem.reason == existing_data.OTHER_BACKUP:
+                cancel = part.backend.suggest("cancel", data.running.title) if data.running else ""
+                keep = existing_data.option_to_keep(data, part.lookups.get(label), part.chosen.get(label), times)
+                action = existing_data.remedy(data, self.request, cancel, command, keep)
+                self.problems[label] = replace(problem, action=action)
+            else:
+                self.problems[label] = problem
+
+    def _note_catalog(self, backend: ClusterBackend, points: Sequence[Point]) -> None:
+        for each in () if backend.gaps() else points:
+            self.catalog.setdefault((backend.namespace, each.last_claim), []).append(each)
 
 
 def plan_reservations(backend: ClusterBackend, request: ReserveRequest) -> RestorePlan:
@@ -241,13 +297,19 @@ def plan_reservations(backend: ClusterBackend, request: ReserveRequest) -> Resto
         _survey_cluster(backend, survey)
     else:
         _survey_namespace(backend, survey)
+    for each in survey.parts:
+        survey.check_existing(each)
     parts = {each.backend.namespace: each.to_plan() for each in survey.parts}
     rows = [row for part in parts.values() for row in part.rows]
     dry_runs = [each for part in parts.values() for each in part.dry_runs]
     notes = [*dict.fromkeys(survey.notes), *outlook_of(parts, request).notes()]
     plan = RestorePlan.of(COLUMNS, rows, dry_runs, notes, survey.problems)
+    lookups = [each for part in survey.parts for each in part.lookups.values()]
+    warnings = [*dict.fromkeys([*plan.warnings, *reminders_of(lookups)])]
+    plan = replace(plan, warnings=warnings, reminders=reminders_of([*dry_runs, *lookups]))
     objects = {label: body for part in parts.values() for label, body in part.objects.items()}
-    if plan.problems and request.claim:  # named PVCs are restored all or none
+    # Named PVCs are restored all or none, apart from consistency groups for which the user has to choose.
+    if request.claim and any(each.reason != NO_COMMON_RUN for each in plan.problems.values()):
         objects = {}
     return replace(plan, objects=objects, dry_runs=dry_runs, keeps_new_volumes=bool(rows), namespaces=parts)
 

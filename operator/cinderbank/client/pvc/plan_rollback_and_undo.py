@@ -7,18 +7,21 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from functools import partial
+from itertools import count
 from typing import Any
 
 from cinderbank.api.view import stored
+from cinderbank.bank.catalog.run_choice import Mode, choose_backups, last_snapshot_at
 from cinderbank.client.cluster import Cluster, kind_and_name
 from cinderbank.client.pvc import lookup
 from cinderbank.client.pvc import revertible_restores as undoing
 from cinderbank.client.pvc.lookup import Selected, require_room
 from cinderbank.client.pvc.swaps import ClaimRestore, History, Swap, digest, members, replacing
-from cinderbank.client.restore import common_run, dry_run
+from cinderbank.client.restore import dry_run
 from cinderbank.client.restore.backend import ClusterBackend
+from cinderbank.client.restore.choice import NO_COMMON_RUN, apply_choice, consistency_warnings, histories_of
 from cinderbank.client.restore.dry_run import Planned
 from cinderbank.client.restore.plan import Earlier, RestorePlan
 from cinderbank.client.restore.requests import RollbackRequest, SwapRequest, UndoRequest, require_one_volume
@@ -30,6 +33,8 @@ from cinderbank.kube.objects import VOLUME_RESTORE, Raw
 from cinderbank.restore.pvc_state import MOST_MEMBERS
 
 COLUMNS = "claim oldVolume site snapshotAt backupID type zone sizeBytes transferBytes"
+_MAX_SEARCHES = 16
+_MAX_SNAPSHOT_SPREAD = timedelta(hours=1)
 _OF_ORDER = (
     *("undo", "volumes", "statefulset", "selector", "to_claim", "as_of_text", "site", "tag", "mixed_runs"),
     *("bank", "credentials", "name", "type", "zone", "size_gib", "set"),
@@ -81,13 +86,18 @@ def plan_rollback_to_backup(
     now = _read_state(cluster)
     now.history.require_free(specs, None)
     plans = dry_run.plan(cluster, {it: replacing(spec, it, now.volumes.get(it, "")) for it, spec in specs.items()})
-    apart = [each.label for each in plans if common_run.run_of(each) != common_run.run_of(plans[0])]
-    if apart and not any(each.problem for each in plans):
-        raise InvalidSpec(
-            f"the run of this backup has no usable backup of {format_names(apart)}. Choose another backup, or fewer"
-            " PVCs",
-            reason="NoCommonRun",
-        )
+    if not any(each.problem for each in plans):
+        # The first backup is named, and a named backup does not record the namespace of its policy.
+        histories = {name: [replace(it, policy="") for it in own] for name, own in histories_of(plans).items()}
+        chosen = choose_backups({name: own[:1] for name, own in histories.items()}, Mode.ONE_RUN).backups
+        if not chosen:
+            apart = [name for name, own in histories.items() if own[0].run != plans[0].history[0].run]
+            raise InvalidSpec(
+                f"the run of this backup has no usable backup of {format_names(apart)}. Choose another backup, or fewer"
+                " PVCs",
+                reason=NO_COMMON_RUN,
+            )
+        warnings = [*warnings, *consistency_warnings(chosen, "Choose another backup")]
     proposal = _rollback_to([plans[0].noting(warnings), *plans[1:]], now)
     return _plan_set(cluster, now.history, digest(sorted(specs), backup_id), proposal)
 
@@ -168,11 +178,8 @@ def _propose_rollback(backend: ClusterBackend, request: RollbackRequest, now: No
     idle = [it for it in newest if it.label in found.idle and (not it.problem or it.problem.reason == "NoBackupFits")]
     plans, notes = [each for each in newest if each not in idle], []
     if not any(each.problem for each in plans):
-        if request.mixed_runs:
-            plans += [each for each in idle if not each.problem]
-        else:
-            plans = common_run.of_one_run(plans, planner)
-            plans += common_run.in_same_run(plans, idle, planner)
+        plans = _choose_run(backend, request, plans, [each for each in idle if not each.problem], planner)
+    if not any(each.problem for each in plans):
         require_room(found, {each.label: each.row["sizeBytes"] // GIB for each in plans})
         if left := [each.label for each in idle if each.label not in {it.label for it in plans}]:
             notes.append(
@@ -181,11 +188,46 @@ def _propose_rollback(backend: ClusterBackend, request: RollbackRequest, now: No
     return _rollback_to(plans, now, notes)
 
 
+def _choose_run(
+    backend: ClusterBackend,
+    request: RollbackRequest,
+    plans: Sequence[Planned],
+    idle: Sequence[Planned],
+    planner: Callable[[Mapping[str, datetime | None]], list[Planned]],
+) -> list[Planned]:
+    """Returns the plans for one run, and for those `idle` PVCs that it includes. Raises InvalidSpec (NoCommonRun)."""
+    histories, labels = histories_of([*plans, *idle]), [each.label for each in plans]
+
+    def read_older(names: Collection[str], until: datetime) -> bool:
+        """A dry run reports only recent backups. Returns False if there are no older ones."""
+        ends = {name: histories[name][-1].snapshot_at - timedelta(microseconds=1) for name in names}
+        older = histories_of(planner({name: min(end, until + _MAX_SNAPSHOT_SPREAD) for name, end in ends.items()}))
+        for name, more in older.items():
+            histories[name] += more
+        return bool(older)
+
+    mode = Mode.MIXED if request.mixed_runs else Mode.ONE_RUN
+    for searches in count():
+        if (choice := choose_backups({name: histories[name] for name in labels}, mode)).backups:
+            break
+        if searches == _MAX_SEARCHES or not read_older(labels, min(histories[it][0].snapshot_at for it in labels)):
+            raise InvalidSpec(
+                f"{choice.held_back[0].message}. Add --mixed-runs to use the newest backup of each PVC, although they"
+                " may not be consistent; name fewer PVCs with --pvc; or search older backups with --as-of",
+                reason=NO_COMMON_RUN,
+            )
+    run, until = choice.backups[labels[0]].run_key, last_snapshot_at(choice.backups.values())
+    if later := [each.label for each in idle if histories[each.label][-1].snapshot_at > until]:
+        read_older(later, until)
+    labels += [it.label for it in idle if request.mixed_runs or any(run == one.run_key for one in histories[it.label])]
+    choice = replace(choose_backups({name: histories[name] for name in labels}, mode), related=[labels])
+    chosen = [each for each in (*plans, *idle) if each.label in labels]
+    return apply_choice(backend, replace(request, same_run=True), chosen, choice)
+
+
 def _rollback_to(plans: Sequence[Planned], now: Now, notes: Sequence[str] = ()) -> Proposal:
     specs = {}
     if not any(each.problem for each in plans):
-        warnings = common_run.apart(plans)
-        plans = [each.noting(warnings) for each in plans]
         specs = {it.label: replacing(it.body["spec"], it.label, now.volumes.get(it.label, "")) for it in plans}
     rows = [
         each.row | {"claim": each.label, "oldVolume": now.volumes.get(each.label) or "(none)"}

@@ -45,6 +45,9 @@ class PlanningBackend(Protocol):
     def unfinished(self, spec: Raw) -> Raw | None:
         """Returns the run of an earlier command that continues if this spec is asked for."""
 
+    def suggest(self, *words: str) -> str:
+        """Returns a `cinderbank` command for this bank, cluster and namespace, for use in a message."""
+
 
 class ClusterBackend(PlanningBackend, Protocol):
     """For the modes that need PVCs."""
@@ -55,6 +58,3 @@ class ClusterBackend(PlanningBackend, Protocol):
 
     def for_bank(self, namespace: str, bank: str | None) -> ClusterBackend:
         """Returns the backend for another BackupBank of this cluster; without a name, for the default one."""
-
-    def suggest(self, *words: str) -> str:
-        """Returns a `cinderbank` command for this cluster and namespace, for use in a message."""

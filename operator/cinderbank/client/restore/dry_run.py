@@ -21,7 +21,7 @@ from cinderbank.client.advice import Problem, explained, is_ready, problems
 from cinderbank.client.catalog.from_cluster import lacks_volumes, point_of
 from cinderbank.client.cluster import Cluster, new, title
 from cinderbank.errors import CinderbankError, InvalidSpec
-from cinderbank.facts import BackupSelector, Warned
+from cinderbank.facts import BackupSelector, RunBackup, Warned
 from cinderbank.kube.objects import RECOVERY_POINT, VOLUME_BACKUP, VOLUME_RESTORE, Raw
 
 PATIENCE_SECONDS = 150.0
@@ -37,6 +37,8 @@ class Planned:
     dry_run: Raw
     noted: tuple[Warned, ...] = ()
     """Warnings about the choice of the backup that the command has, and the dry run cannot know."""
+    refusal: Problem | None = None
+    """Why the command does not start the restore, although the operator would."""
 
     def noting(self, warnings: Iterable[Warned]) -> Planned:
         return replace(self, noted=bounded((*self.noted, *warnings)))
@@ -64,14 +66,34 @@ class Planned:
     @property
     def problem(self) -> Problem | None:
         """Why the restore is not possible now; None if it is."""
-        if is_ready(self.dry_run):
-            return None
+        if self.refusal or is_ready(self.dry_run):
+            return self.refusal
         return next(iter(problems(self.dry_run)), explained("NotSeen", "the operator has not finished the plan"))
 
     @property
     def warnings(self) -> list[str]:
         planned = or_empty(self.restore.status.plan, Plan).warnings
         return [*(each.message for each in self.noted), *(each.message for each in planned)]
+
+    @property
+    def choice_warnings(self) -> tuple[Warned, ...]:
+        return *self.noted, *(Warned(each.reason, each.message) for each in self.resolved.warnings)
+
+    @property
+    def history(self) -> list[RunBackup]:
+        """The chosen backup and those before it. A backup that was named, or is taken from a standby, is alone."""
+        it = self.resolved
+        if it.history or not it.backup_id:
+            return self.restore.run_history()
+        run = or_empty(self.restore.status.plan, Plan).run or it.backup_id
+        return [RunBackup(it.site, it.backup_id, self.volume[1], it.snapshot_at, run, run)]
+
+    def spec_for(self, site: str, backup_id: str) -> Raw:
+        """The spec of a restore of this backup, with the same bank and target."""
+        bank = {"bankRef": {"name": self.resolved.bank_name}, "backupID": backup_id, "site": site}
+        return {name: value for name, value in self.dry_run["spec"].items() if name != "dryRun"} | {
+            "source": {"bank": bank}
+        }
 
     @property
     def row(self) -> dict[str, Any]:
@@ -98,12 +120,10 @@ class Planned:
     def body(self) -> Raw:
         """The VolumeRestore to create. It names the backup of the plan, even if a newer one exists by then, and
         keeps the warnings about that choice."""
-        resolved = self.resolved
-        bank: Raw = {"bankRef": {"name": resolved.bank_name}, "backupID": resolved.backup_id, "site": resolved.site}
-        if warnings := bounded((*self.noted, *(Warned(each.reason, each.message) for each in resolved.warnings))):
-            bank["warnings"] = list(map(asdict, warnings))
-        spec = {name: value for name, value in self.dry_run["spec"].items() if name != "dryRun"}
-        return new(VOLUME_RESTORE, self.row["claim"] or self.row["target"] or "", {**spec, "source": {"bank": bank}})
+        spec = self.spec_for(self.resolved.site, self.resolved.backup_id)
+        if warnings := bounded(self.choice_warnings):
+            spec["source"]["bank"]["warnings"] = list(map(asdict, warnings))
+        return new(VOLUME_RESTORE, self.row["claim"] or self.row["target"] or "", spec)
 
 
 def plan(cluster: Cluster, specs: Mapping[str, Raw]) -> list[Planned]:

@@ -8,6 +8,8 @@ from dataclasses import dataclass, field
 from enum import Enum, auto
 from typing import Any, Self
 
+from cinderbank.bank.catalog.run_choice import RUNS_DIFFER
+from cinderbank.bank.catalog.selector import MOST_WARNINGS, PASSED_OVER
 from cinderbank.client.advice import Problem
 from cinderbank.client.cluster import Cluster
 from cinderbank.client.creation import create_once
@@ -25,6 +27,8 @@ class PlanTable:
     problems: Mapping[str, Problem] = field(default_factory=dict)
     clouds: Sequence[str] = ()
     """Cloud, project and region."""
+    reminders: Sequence[str] = field(default=(), kw_only=True)
+    """The warnings that runs are mixed or newer backups are skipped. The output ends with them."""
 
     @classmethod
     def of(
@@ -47,7 +51,16 @@ class PlanTable:
                 " a practice restore, use --standby never"
             )
         refused = {**{it.label: it.problem for it in plans if it.problem}, **(problems or {})}
-        return cls(columns, rows, warnings, refused, sorted({each.cloud for each in plans}))
+        return cls(
+            columns, rows, warnings, refused, sorted({each.cloud for each in plans}), reminders=reminders_of(plans)
+        )
+
+
+def reminders_of(plans: Sequence[Planned]) -> list[str]:
+    found = Counter(it for each in plans for it in each.choice_warnings if it.reason in (RUNS_DIFFER, PASSED_OVER))
+    texts = [each.message for each in sorted(found, key=lambda each: (each.reason != RUNS_DIFFER, -found[each]))]
+    more = [f"the plan has {len(texts) - MOST_WARNINGS} more warnings of this kind"] * (len(texts) > MOST_WARNINGS)
+    return [*texts[:MOST_WARNINGS], *more]
 
 
 class Earlier(Enum):

@@ -6,8 +6,10 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 
 from cinderbank.api.view import VolumeRestore
+from cinderbank.bank.catalog.run_choice import choose_backups
 from cinderbank.bank.catalog.selector import LOCKED, PASSED_OVER, Point, diverged, superseded
 from cinderbank.client.restore.backend import PlanningBackend
+from cinderbank.client.restore.choice import apply_choice, histories_of, mode_of, with_refusals
 from cinderbank.client.restore.dry_run import Planned
 from cinderbank.client.restore.plan import RestorePlan
 from cinderbank.client.restore.requests import AllVolumesRequest, ServerRequest, require_one_volume
@@ -119,19 +121,28 @@ def _plan(
     new = {label: spec for label, spec in specs.items() if label not in begun}
     require_one_volume(new, request)
     dry_runs = add_warnings(backend.plan(new)) if new else []
+
+    def command(labels: Sequence[str], option: str) -> str:
+        claims = {f"claim/{each}": f"--pvc={each}" for each in request.claim}
+        return backend.suggest("restore", *(claims.get(it, it) for it in labels), *request.options(option), "--wait")
+
+    if not isinstance(request, ServerRequest):  # its sets are chosen before the dry runs
+        choice = choose_backups(histories_of(dry_runs), mode_of(request))
+        dry_runs = apply_choice(backend, request, with_refusals(dry_runs, choice, command), choice)
     # After the loss of a site, one volume without a good backup must not hold back the others.
     plan = from_dry_runs(dry_runs, allow_partial=isinstance(request, AllVolumesRequest))
     return replace(plan, existing=begun, requested=specs)
 
 
 def from_dry_runs(dry_runs: Sequence[Planned], *, allow_partial: bool = False) -> RestorePlan:
-    """Without `allow_partial`, one problem prevents all restores."""
+    """Without `allow_partial`, one problem prevents all restores. A refused consistency group never does."""
     possible = [each for each in dry_runs if each.problem is None]
     rows = [each.row for each in possible]
     claims = "claim" if any(row["claim"] for row in rows) else ""
     columns = f"volume site snapshotAt backupID target {claims} type zone sizeBytes transferBytes"
     plan = RestorePlan.of(columns, rows, dry_runs)
-    objects = {each.label: each.body for each in possible} if allow_partial or not plan.problems else {}
+    may_start = allow_partial or all(each.refusal for each in dry_runs if each.problem)
+    objects = {each.label: each.body for each in possible} if may_start else {}
     is_kept = any(not each.restore.spec.drill for each in possible)
     return replace(plan, objects=objects, dry_runs=dry_runs, keeps_new_volumes=is_kept)
 

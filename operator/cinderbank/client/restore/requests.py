@@ -40,8 +40,6 @@ class SwapRequest(RunRequest):
 class RollbackRequest(SwapRequest, RestoreRequest):
     """--replace: restores PVCs in place."""
 
-    mixed_runs: bool = False
-
 
 @dataclass(kw_only=True)
 class UndoRequest(SwapRequest):

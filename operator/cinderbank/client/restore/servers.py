@@ -11,10 +11,11 @@ from cinderbank.api.recovery_point import shown_text
 from cinderbank.backup.server_metadata import AttachedVolume, Server
 from cinderbank.backup.sets import CONSISTENT_TAG, TOGETHER_TAG
 from cinderbank.bank.catalog import divergence, name_resolution, selector
+from cinderbank.bank.catalog.run_choice import Mode, choose_backups
 from cinderbank.bank.catalog.selector import Point
 from cinderbank.client.catalog import from_bank
 from cinderbank.errors import InvalidSpec, SourceGone
-from cinderbank.facts import BackupSelector, Warned
+from cinderbank.facts import BackupSelector, RunBackup, Warned
 from cinderbank.lineage import (
     RESTORED_FROM,
     SERVER_BOOT_TAG,
@@ -126,7 +127,7 @@ def choose(
     left, tried = list(line), list[ServerSet]()
     while holder := name_resolution.current(left):
         own = of[holder.site, holder.id]
-        if found := next((each for each in own if each.members and (incomplete or not each.missing)), None):
+        if found := _choose_set(own, Mode.MIXED if incomplete else Mode.GROUPS):
             newer = [it for it in sets if (it.site, it.server.id) in servers and it.snapshot_at > found.snapshot_at]
             warnings = selector.bounded(
                 (
@@ -151,6 +152,17 @@ def choose(
     raise InvalidSpec(
         f"server {name!r} has no complete set: {tried[0].gap}; --allow-incomplete restores the other volumes"
     )
+
+
+def _choose_set(sets: Sequence[ServerSet], mode: Mode) -> ServerSet | None:
+    """The server counts as one volume, whose backups are its sets. It may go back any number of runs."""
+    history = {}
+    for each in (it for it in sets if it.members):
+        run, name = each.server.set_id, each.server.id
+        backup = RunBackup(each.site, run, name, each.snapshot_at, run, run, group=name, is_complete=not each.missing)
+        history[backup] = each
+    chosen = choose_backups({"server": [*history]}, mode).backups if history else {}
+    return history[chosen["server"]] if chosen else None
 
 
 def _single_backups(name: str, among: Iterable[Point], wanted: BackupSelector) -> str:
@@ -204,7 +216,8 @@ def _passed_set(newer: ServerSet, found: ServerSet) -> Warned:
     replaced = (
         f"server {found.server.id} has replaced {newer.server.id}, with a set of {newer.snapshot_at:%Y-%m-%d %H:%M:%S}Z"
     )
-    return Warned(selector.PASSED_OVER, f"this is not its newest set: {newer.gap if newer.missing else replaced}")
+    why = f"{newer.gap}; --allow-incomplete selects it" if newer.missing else replaced
+    return Warned(selector.PASSED_OVER, f"this is not its newest set: {why}")
 
 
 def _passed_backups(

@@ -124,7 +124,8 @@ def _adopt(
         repeat = {} if child.attempt is None else {REPEAT_LABEL: child.attempt.to_label()}
         labels = labels_of(tick.key.name, child.volume_id, child.run_at)
         spec = _spec(tick, about, runs[child.run_at]) | {"hold": child.name in held}
-        objects.create(VOLUME_BACKUP, tick.key, child.name, tick.spec.template.to_labels() | repeat, labels, spec)
+        others = tick.spec.template.to_labels() | repeat
+        objects.create(VOLUME_BACKUP, tick.key, child.name, others, labels, spec, lineage.run_tags(about.tags))
     if due:
         count = sum(each.name in held for each in due)
         holds = f"; {count} are held, because the retention rules would already have deleted them" if count else ""

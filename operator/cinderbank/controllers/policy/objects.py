@@ -369,6 +369,7 @@ class PolicyObjects:
         in_set: BackupSet | None = None,
         attempt: Attempt | None = None,
         volume_name: str = "",
+        annotations: Mapping[str, str] | None = None,
     ) -> None:
         """Creates the VolumeBackup of one volume for a run. Idempotent. Raises InvalidSpec if another object has its
         name (ChildNameTaken) or the API server rejects the template.
@@ -393,7 +394,7 @@ class PolicyObjects:
         notes = {CREATED_ANNOTATION: run_label(now)} if now - run.at > LATE else {}
         if volume_name:
             notes[VOLUME_NAME_ANNOTATION] = volume_name
-        self.create(VOLUME_BACKUP, key, name, others, labels, body, notes)
+        self.create(VOLUME_BACKUP, key, name, others, labels, body, {**notes, **(annotations or {})})
 
     def cancel_child(self, key: Key, child: Child) -> None:
         """Cancels exactly this VolumeBackup. Idempotent."""

@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime, timedelta
+from functools import cache, partial
 from math import inf
 
 from cinderbank.api.compat import DrillCounts
@@ -55,7 +56,7 @@ from cinderbank.facts import Condition, ServerFacts, VolumeFacts, VolumeId
 from cinderbank.kube.client import find_object
 from cinderbank.kube.inventory import Project
 from cinderbank.kube.objects import VOLUME_RESTORE, Key, Raw
-from cinderbank.lineage import RESTORE_UID
+from cinderbank.lineage import RESTORE_UID, RUN_NUMBER_TAG, RUN_SIZE_TAG
 from cinderbank.model import parse_duration
 from cinderbank.policy.coverage import Coverage, judge_coverage
 from cinderbank.policy.deleted_volumes import has_gap
@@ -82,6 +83,7 @@ from cinderbank.policy.volume_selection import (
     Pattern,
     Selection,
     protectable,
+    run_number,
     select,
     within,
 )
@@ -377,6 +379,7 @@ class PolicyReconciler:
         units = units_of(everything, selection.servers, has_hooks=has_hooks)
         sets = sets_of(tick.key.name, memory.run.at, divided, frozenset(plan.left_out), units)
         missing, names = frozenset(plan.create), {each.id: each.name for each in selection.volumes}
+        number_of = cache(partial(run_number, tick.children))
         for volume_id in (each for each in sets if each in missing):
             if made == BATCH:
                 break
@@ -385,9 +388,11 @@ class PolicyReconciler:
                     if child.volume_id == volume_id and child.state is ChildState.WORKING:
                         self.objects.cancel_child(tick.key, child)
                 server = self._server_of(tick, selection, volume_id, memory.run)
-                name = names.get(volume_id, "")
+                name, attempt = names.get(volume_id, ""), chosen[volume_id]
+                number = number_of(attempt.run_at if attempt else memory.run.at)
+                notes = {RUN_SIZE_TAG: str(len(everything)), RUN_NUMBER_TAG: str(number)}
                 self.objects.create_child(
-                    tick.key, tick.spec, volume_id, memory.run, server, sets[volume_id], chosen[volume_id], name
+                    tick.key, tick.spec, volume_id, memory.run, server, sets[volume_id], attempt, name, notes
                 )
                 made += 1
             except (InvalidSpec, Forbidden) as error:

@@ -10,7 +10,7 @@ from __future__ import annotations
 import json
 import logging
 import threading
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Any
@@ -18,12 +18,13 @@ from urllib.parse import quote
 
 from cinderbank.api.view import VolumeBackupPolicy, VolumeRestore, or_empty, stored
 from cinderbank.api.volume_backup_policy import PolicyRestore
+from cinderbank.bank.catalog.run_choice import RUNS_DIFFER, choose_backups, describe_mixed_runs
 from cinderbank.controllers.context.clients import Context
 from cinderbank.errors import Conflict, Forbidden, InvalidSpec, SourceGone
 from cinderbank.facts import Warned
 from cinderbank.kube.client import create_object
 from cinderbank.kube.objects import CLAIM, VOLUME_BACKUP_POLICY, VOLUME_RESTORE, Key, Raw, key_of
-from cinderbank.kube.paths import claim_path, object_path
+from cinderbank.kube.paths import claim_path, collection_path, object_path
 from cinderbank.kube.pvc.client import claim_facts
 from cinderbank.kube.pvc.driver_options import PROVISIONERS
 from cinderbank.lineage import CLAIM_NAME_TAG, CLAIM_NAMESPACE_TAG
@@ -150,6 +151,8 @@ class Populator:
         known = self._remember(key)
         known.policy = claim.policy
         filler = None if restore is None else _filler(key, VolumeRestore(restore))
+        if filler and restore:
+            filler = replace(filler, warnings=(*self._run_warnings(key, VolumeRestore(restore)), *filler.warnings))
         seen, spec = Observed(self._context.clock.now(), claim, filler, others=tuple(others)), None
         if claim.waits and (policy := api.get(object_path(VOLUME_BACKUP_POLICY, key.namespace, claim.policy))):
             spec = restore_spec(key, VolumeBackupPolicy(policy))
@@ -176,6 +179,24 @@ class Populator:
         if decision.seconds is None:
             self.forget(key)
         return decision.seconds
+
+    def _run_warnings(self, key: Key, restore: VolumeRestore) -> Iterator[Warned]:
+        """Each PVC gets its own newest backup, so the PVCs of a consistency group may get different runs."""
+        history, remedy = restore.run_history(), "`cinderbank rollback` with all of its PVCs restores one run"
+        if history and history[0].group and (missing := history[0].missing):
+            yield Warned(RUNS_DIFFER, f"the run of this backup lacks {missing} of the same consistency group; {remedy}")
+        if restore.status.phase != Phase.COMPLETED or not any(each.group for each in history):
+            return
+        others = map(VolumeRestore, self._context.api.list_all(collection_path(VOLUME_RESTORE, key.namespace)))
+        histories = {
+            claim.name: found
+            for each in others
+            if ASKED in each.metadata.annotations and (claim := each.spec.target.persistent_volume_claim)
+            if (found := each.run_history())
+        }
+        for group in choose_backups(histories).groups:
+            if key.name in group and (text := describe_mixed_runs({name: histories[name][0] for name in group})):
+                yield Warned(RUNS_DIFFER, f"{text}. They form a consistency group; {remedy}")
 
     def _provisioning(self, claim: Claim, raw: Raw) -> Provisioning | None:
         if not claim.storage_class:

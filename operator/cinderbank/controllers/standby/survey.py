@@ -2,27 +2,27 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime
 from itertools import islice
 
 from cinderbank import lineage
-from cinderbank.api.volume_standby import MOST_VOLUMES, VolumeStandbySpec
+from cinderbank.api.volume_standby import MOST_VOLUMES, StandbySelector, VolumeStandbySpec
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.catalog import listing, volume_listing
+from cinderbank.bank.catalog.run_choice import RunChoice, choose_backups
+from cinderbank.bank.catalog.run_history import HistoryReader, RunMember
 from cinderbank.bank.catalog.selector import lineage_in
 from cinderbank.bank.stored_catalog import LIST_SECONDS, StoredCatalog
-from cinderbank.controllers.standby.runs import newest_complete, selects
 from cinderbank.errors import InvalidSpec
-from cinderbank.facts import PointKey
+from cinderbank.facts import MAX_HISTORY, PointKey
 from cinderbank.ports.bank import BackupDescription, Described, Unreadable
 from cinderbank.restore.standby_state import source_name
 
-_DEPTH = 8
-"""So many backups of each selected volume are searched for a complete run."""
-_MOST_READ = 48
-"""Of each volume, to find those that have the selector's tags."""
+_MAX_UNREADABLE = 8
+"""So many backups of a volume are tried to find its name."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,49 +31,95 @@ class Survey:
     newest: Mapping[str, BackupDescription]
     """The newest backup of each selected source."""
     targets: Mapping[str, BackupDescription]
-    """Its backup in the newest complete run."""
+    """The same, or for a consistency group its backup in the newest complete run."""
     unreadable: Unreadable | None
     """Why the newest backup of a selected volume, or of an unknown one, cannot be read."""
+    runs: Mapping[str, str]
+    """The run of each target. It is the same only for volumes that must advance together."""
+    held_back: Mapping[str, str]
+    """Why a source does not get the newest run."""
 
 
 class Surveyor:
     """For one VolumeStandby and one version of its BackupBank."""
 
     def __init__(self) -> None:
-        self._read: dict[PointKey, BackupDescription | Unreadable | None] = {}
+        self._read: dict[PointKey, tuple[BackupDescription, RunMember] | Unreadable | None] = {}
 
     def survey(self, bank: StoredBank, spec: VolumeStandbySpec, namespace: str, now: datetime) -> Survey:
         """Raises what the bank raises. After BankTooSlow, the next call continues with the manifests that are left."""
         bank_id, catalog, store = bank.open().bank_id, StoredCatalog(bank), bank.within(LIST_SECONDS)
         damaged, future = bank.damaged_backups(), listing.first_id(now + listing.FUTURE)
-        used: set[PointKey] = set()
+        site, used, by_id = (
+            volume_listing.of_site(store, spec.site, now),
+            set[PointKey](),
+            dict[str, BackupDescription](),
+        )
 
-        def readable(keys: list[PointKey]) -> Iterator[BackupDescription]:
+        def readable(keys: Iterable[PointKey]) -> Iterator[tuple[BackupDescription, RunMember]]:
             for key in keys:
                 used.add(key)
                 if key not in self._read:
-                    found = catalog.look(key, store)
-                    self._read[key] = _lean(found.about) if isinstance(found, Described) else found
-                if isinstance(about := self._read[key], BackupDescription):
-                    yield about
+                    it = catalog.look(key, store)
+                    self._read[key] = (_lean(it.about), RunMember.of(it.about)) if isinstance(it, Described) else it
+                if isinstance(found := self._read[key], tuple):
+                    by_id[key.backup_id] = found[0]
+                    yield found
 
-        backups, newest, unreadable = list[BackupDescription](), list[BackupDescription](), None
-        for volume in volume_listing.of_site(store, spec.site, now).volumes.values():
-            keys = [PointKey(*each) for each in islice(volume.newest_first(future), _MOST_READ)]
-            last = next(readable(keys[:_DEPTH]), None)
-            names = (source_name(last), last.volume_name) if last else ("", "")
-            is_selected = selects(spec.selector, namespace, names[0], volume.volume_id, names[1])
-            if is_selected and keys and isinstance(first := self._read[keys[0]], Unreadable):
-                unreadable = replace(first, message=f"backup {keys[0].backup_id}: {first.message}")
-            if last and (is_selected or lineage.SET_TAG in last.tags):  # all members show whether a set is complete
-                intact = readable([each for each in keys if (each.site, each.backup_id) not in damaged])
-                own = [*islice((each for each in intact if spec.selector.tags.items() <= each.tags.items()), _DEPTH)]
-                backups += own
-                newest += own[:1] if is_selected else []
-        self._read = {key: self._read[key] for key in used}
-        sources = {source_name(each): each for each in sorted(newest, key=lambda each: each.snapshot_at)}
+        def usable(keys: Iterable[PointKey]) -> Iterator[RunMember]:
+            return (member for _, member in readable(it for it in keys if (it.site, it.backup_id) not in damaged))
+
+        def matching(source: str, keys: Iterable[PointKey]) -> Iterator[PointKey]:
+            for each in usable(keys):
+                about = by_id[each.key.backup_id]
+                if source_name(about) == source and spec.selector.tags.items() <= about.tags.items():
+                    yield each.key
+
+        selected, unreadable = defaultdict[str, list[PointKey]](list), None
+        for volume in site.volumes.values():
+            keys = [PointKey(*each) for each in islice(volume.newest_first(future), MAX_HISTORY)]
+            last = next((about for about, _ in readable(keys[:_MAX_UNREADABLE])), None)
+            source, name = (source_name(last), last.volume_name) if last else ("", "")
+            if keys and selects(spec.selector, namespace, source, volume.volume_id, name):
+                selected[source] += keys if last else []
+                if isinstance(first := self._read[keys[0]], Unreadable):
+                    unreadable = replace(first, message=f"backup {keys[0].backup_id}: {first.message}")
+        sources = {it: sorted(keys, reverse=True) for it, keys in selected.items() if any(matching(it, keys))}
         require_few(len(sources))
-        return Survey(bank_id, sources, newest_complete(backups, sources), unreadable)
+        reader = HistoryReader(lambda _: site, usable)
+        histories = {source: reader.history(matching(source, keys)) for source, keys in sources.items()}
+        self._read, choice = {key: self._read[key] for key in used}, choose_backups(histories)
+        return Survey(
+            bank_id,
+            newest={source: by_id[history[0].backup_id] for source, history in histories.items()},
+            targets={source: by_id[each.backup_id] for source, each in choice.backups.items()},
+            unreadable=unreadable,
+            runs=_run_names(choice),
+            held_back={source: each.message for each in choice.held_back for source in each.names},
+        )
+
+
+def _run_names(choice: RunChoice) -> dict[str, str]:
+    """Volumes that share a run, but need not advance together, get different suffixes."""
+    first = {source: group[0] for group in choice.groups for source in group}
+    return {
+        source: each.run
+        if each.run == each.backup_id or each.group.startswith(("policy/", "set/"))
+        else f"{each.run}/{first.get(source, source)}"
+        for source, each in choice.backups.items()
+    }
+
+
+def selects(selector: StandbySelector, namespace: str, source: str, volume_id: str, volume_name: str) -> bool:
+    """`namespace` is that of the VolumeStandby."""
+    volume = {volume_id, volume_name}
+    claim = {source, source.removeprefix(f"{namespace}/")} if "/" in source else set()
+    if not (volume | claim).isdisjoint(selector.exclude):
+        return False
+    if not (selector.volumes or selector.pvcs or selector.namespaces):
+        return True
+    is_named = not volume.isdisjoint(selector.volumes) or not claim.isdisjoint(selector.pvcs)
+    return is_named or source.rpartition("/")[0] in selector.namespaces
 
 
 def require_few(count: int) -> None:

@@ -26,6 +26,7 @@ from cinderbank.kube.client import KubeApi
 from cinderbank.kube.paths import claim_path, namespace_path, persistent_volume_path
 from cinderbank.kube.pvc import swap_checks
 from cinderbank.kube.pvc.driver_options import ZONE_LABEL, add_options, class_facts, options_of, zone_of
+from cinderbank.lineage import RESTORED_BACKUP
 from cinderbank.runs.intents import RESTORE_TAG
 from cinderbank.runs.pvc.creator import creator_tags
 from cinderbank.runs.pvc.interface import (
@@ -385,7 +386,7 @@ def persistent_volume_body(wanted: NewPersistentVolume, namespace: str) -> dict[
         "metadata": {
             "name": claim.persistent_volume,
             "labels": {RESTORE_TAG: wanted.restore_uid},
-            "annotations": {PROVISIONED_BY: CSI_DRIVER},
+            "annotations": {PROVISIONED_BY: CSI_DRIVER, **({RESTORED_BACKUP: wanted.backup} if wanted.backup else {})},
         },
         "spec": spec,
     }

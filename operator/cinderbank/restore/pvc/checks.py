@@ -174,7 +174,7 @@ def _reclaim_policy(asked: ReclaimPolicy, o: RestoreObserved) -> ReclaimPolicy:
 
 
 def new_persistent_volume(o: RestoreObserved, claim: ClaimedVolume, volume: VolumeFacts) -> NewPersistentVolume:
-    had_bytes = o.memory.size_bytes
+    had_bytes, source = o.memory.size_bytes, o.memory.resolved
     return NewPersistentVolume(
         claim,
         volume.id,
@@ -184,4 +184,5 @@ def new_persistent_volume(o: RestoreObserved, claim: ClaimedVolume, volume: Volu
         volume.availability_zone if o.has_nodes_in_zone else "",
         _options(o, claim),
         grows=claim.volume_mode is VolumeMode.FILESYSTEM and bool(had_bytes and volume.size_gib * GIB > had_bytes),
+        backup=f"{source.site} {source.backup_id} {source.snapshot_at.isoformat(timespec='seconds')}" if source else "",
     )

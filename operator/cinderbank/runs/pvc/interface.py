@@ -202,6 +202,8 @@ class NewPersistentVolume:
     options: DriverOptions = field(default_factory=DriverOptions)
     grows: bool = False
     """True if the driver must grow the file system when it mounts it."""
+    backup: str = field(default="", kw_only=True)
+    """The value of `lineage.RESTORED_BACKUP`. It outlasts the VolumeRestore."""
 
 
 @dataclass(frozen=True, slots=True)

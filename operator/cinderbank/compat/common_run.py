@@ -13,9 +13,9 @@ from datetime import datetime, timedelta
 from cinderbank.api.view import or_empty
 from cinderbank.api.volume_restore import Plan
 from cinderbank.bank.catalog.name_resolution import SAME_RUN
+from cinderbank.bank.catalog.run_choice import RUNS_DIFFER
 from cinderbank.bank.catalog.selector import PASSED_OVER
 from cinderbank.client.restore.dry_run import Planned
-from cinderbank.client.restore.mixed_runs import RUNS_DIFFER
 from cinderbank.errors import InvalidSpec, format_names
 from cinderbank.facts import Warned
 

@@ -9,14 +9,13 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 
 from cinderbank.api.view import VolumeBackup
+from cinderbank.bank.catalog.run_choice import RUNS_DIFFER
 from cinderbank.client.restore.dry_run import Planned
 from cinderbank.facts import Warned
 from cinderbank.kube.objects import Raw
 from cinderbank.kube.summaries import child_of
 from cinderbank.policy.consistency_groups import BOUND, complete_groups
 from cinderbank.policy.volume_selection import POLICY_LABEL, Child
-
-RUNS_DIFFER = "BackupsOfDifferentRuns"
 
 
 def with_runs_apart(plans: Sequence[Planned], backups: Iterable[Raw]) -> list[Planned]:

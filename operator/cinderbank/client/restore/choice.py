@@ -1,0 +1,99 @@
+"""Applies `choose_backups` to the dry runs of a command, and explains the result in terms of its options."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
+from datetime import datetime, timedelta
+
+from cinderbank.bank.catalog.name_resolution import SAME_RUN
+from cinderbank.bank.catalog.run_choice import (
+    RUNS_DIFFER,
+    Mode,
+    RunChoice,
+    describe_mixed_runs,
+    format_time,
+    last_snapshot_at,
+)
+from cinderbank.bank.catalog.selector import PASSED_OVER, bounded
+from cinderbank.client.advice import Problem, explained
+from cinderbank.client.restore.backend import PlanningBackend
+from cinderbank.client.restore.dry_run import Planned
+from cinderbank.client.run_specs import RestoreRequest
+from cinderbank.facts import RunBackup, Warned
+
+NO_COMMON_RUN = "NoCommonRun"
+
+
+def mode_of(request: RestoreRequest) -> Mode:
+    if request.mixed_runs or (len(request.volumes) + len(request.claim) == 1 and not request.same_run):
+        return Mode.MIXED
+    return Mode.SAME_RUN if request.same_run else Mode.GROUPS
+
+
+def histories_of(plans: Iterable[Planned]) -> dict[str, list[RunBackup]]:
+    return {each.label: history for each in plans if (history := each.history)}
+
+
+def as_of_option(snapshot_at: datetime) -> str:
+    """Returns the option that includes this snapshot. A status drops the fraction of a second."""
+    return f"--as-of={format_time(snapshot_at + timedelta(seconds=1))}"
+
+
+def apply_choice(
+    backend: PlanningBackend, request: RestoreRequest, plans: Sequence[Planned], choice: RunChoice
+) -> list[Planned]:
+    """Plans again where the choice is not the newest backup, and adds the warnings."""
+    specs = {
+        each.label: each.spec_for(backup.site, backup.backup_id)
+        for each in plans
+        if (backup := choice.backups.get(each.label)) and backup.backup_id != each.resolved.backup_id
+        if not each.refusal
+    }
+    older = {each.label: each for each in backend.plan(specs)} if specs else {}
+    chosen = [older[each.label].noting(each.choice_warnings) if each.label in older else each for each in plans]
+    return with_warnings(chosen, choice, request)
+
+
+def with_warnings(plans: Sequence[Planned], choice: RunChoice, request: RestoreRequest) -> list[Planned]:
+    """The warnings about runs come first, because a plan keeps only the first few."""
+    warnings: dict[str, list[Warned]] = defaultdict(list)
+    for names, warning in _warnings(choice, request):
+        for name in names:
+            warnings[name].append(warning)
+    return [replace(each, noted=bounded((*warnings[each.label], *each.noted))) for each in plans]
+
+
+def with_refusals(
+    plans: Sequence[Planned], choice: RunChoice, command: Callable[[Sequence[str], str], str]
+) -> list[Planned]:
+    """Refuses the groups for which the user has to choose. `command` restores some volumes with one more option."""
+    refusals: dict[str, Problem] = {}
+    for held in (each for each in choice.held_back if each.needs_consent):
+        action = f"For the newest backups, which may not be consistent, run {command(held.names, '--mixed-runs')}."
+        if run := [choice.backups[name] for name in held.names if name in choice.backups]:
+            action = f"For the complete run, run {command(held.names, as_of_option(last_snapshot_at(run)))}. {action}"
+        refusals |= dict.fromkeys(held.names, replace(explained(NO_COMMON_RUN, held.message), action=action))
+    return [replace(each, refusal=refusals.get(each.label)) for each in plans]
+
+
+def _warnings(choice: RunChoice, request: RestoreRequest) -> Iterator[tuple[Iterable[str], Warned]]:
+    refused = {name for held in choice.held_back if held.needs_consent for name in held.names}
+    for held in (each for each in choice.held_back if not each.needs_consent):
+        yield held.names, Warned(PASSED_OVER, f"{held.message}. --mixed-runs selects the newest backup of each")
+    other = "omit --mixed-runs, or " if request.mixed_runs else "" if request.same_run else "add --same-run, or "
+    for names in choice.related:
+        backups = {name: choice.backups[name] for name in names if name not in refused}
+        for warning in consistency_warnings(backups, f"For one complete run, {other}give an earlier --as-of"):
+            yield backups, warning
+
+
+def consistency_warnings(backups: Mapping[str, RunBackup], remedy: str) -> Iterator[Warned]:
+    times = [each.snapshot_at for each in backups.values()]
+    if mixed := describe_mixed_runs(backups):
+        yield Warned(RUNS_DIFFER, f"{mixed}. {remedy}")
+    elif missing := next((each.missing for each in backups.values() if each.group and each.missing), ""):
+        yield Warned(RUNS_DIFFER, f"this run has no usable backup of {missing} of the same consistency group. {remedy}")
+    elif times and (spread := max(times) - min(times)) > SAME_RUN:
+        yield Warned("SnapshotsApart", f"the snapshots of this run are {spread.total_seconds():.0f} seconds apart")
