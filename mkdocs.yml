@@ -90,6 +90,7 @@ nav:
     - PVCs: reference/pvcs.md
     - Rollback: reference/rollback.md
     - Disaster recovery and failback: reference/recovery.md
+    - Runs and consistency groups: reference/runs.md
     - Warm standby: reference/standby.md
     - Transports: reference/transports.md
     - Timeouts and queues: reference/timeouts.md
@@ -156,3 +157,4 @@ nav:
     - adr/0047-layout-and-compatibility.md
     - adr/0048-ceph-object-versions.md
     - adr/0049-warm-standby.md
+    - adr/0050-one-choice-of-runs.md

@@ -81,7 +81,7 @@ def test_the_controller_adopts_the_restored_database(a: Running, b: Running, sce
         home.patch("bank", "main", {"spec": {"accessMode": "ReadOnly"}})
         home.wait("bank", "main", lambda it: it["status"].get("catalog", {}).get("backups") == 3, seconds=LIMIT_SECONDS)
         lines = "".join(blocks("docs/disaster-recovery.md")).replace("$SITE", "site-a").splitlines()
-        words = shlex.split(next(each for each in lines if "--all --claims" in each))[1:]
+        words = shlex.split(next(each for each in lines if "--all-pvcs" in each))[1:]
         words.remove("--all-namespaces")  # the others belong to other tests
         for _ in range(2):
             person.runs(*words, f"--map-namespace={lost.name}={home.name}")

@@ -80,7 +80,7 @@ def _restorable(children: Iterable[Child]) -> Iterator[ConsistencyGroup]:
     """Servers, and runs that do not record their size, are covered by the other kinds."""
     units: dict[object, dict[Membership, Child]] = defaultdict(dict)
     for each in children:
-        if each.state is ChildState.GOOD and each.run_size > 1:
+        if each.state is ChildState.GOOD and each.run_size:
             group = "policy" if each.has_hooks or each.has_volume_group else ""
             member = Membership(each.volume_id, str(each.run_at), str(each.first_run_at), group, each.run_size)
             units[member.unit][member] = each

@@ -1,12 +1,15 @@
 """Backups that are restored together are kept together, and count together."""
 
 from dataclasses import replace
+from zoneinfo import ZoneInfo
 
 import pytest
 
+from cinderbank.policy.retention import Retention, Why, needed_together
+from cinderbank.policy.volume_selection import Attempt, ChildState
 from tests.unit.controllers.policy.test_reconciler import HOUR, TEMPLATE, House
 from tests.unit.controllers.policy.test_servers import DB, OF_DB, with_servers
-from tests.unit.policy.children import volume, volume_id
+from tests.unit.policy.children import child, volume, volume_id
 from tests.unit.policy.failing_runs import HOOKED, finish, kept, later, nights, running
 
 
@@ -128,3 +131,11 @@ def test_consistent_does_not_speak_of_older_backups_than_the_newest():
     house.change(template=HOOKED)
     house.settle()
     assert house.condition("Consistent") == ("Unknown", "NoBackupYet")
+
+
+def test_a_run_that_a_repeat_has_completed_is_kept_for_same_run():
+    repeat = replace(child(2.1, of=2), attempt=Attempt(child(2).run_at, 1))
+    made = [child(1), child(1, of=2), child(2), child(2, ChildState.FAILED, of=2), repeat, child(3)]
+    lines = {volume_id(each): volume_id(each) for each in (1, 2)}
+    needed = needed_together(Retention({Why.LAST: 1}), [replace(it, run_size=2) for it in made], ZoneInfo("UTC"), lines)
+    assert needed.keys() == {each.name for each in (child(1), child(1, of=2), child(2), repeat)}

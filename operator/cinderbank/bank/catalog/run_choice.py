@@ -98,9 +98,13 @@ def _ends_group(newer: RunBackup, older: RunBackup) -> bool:
 
 def _choose_for_group(choice: RunChoice, group: Histories) -> None:
     complete = {(each.run_key, each.group): each for each in _complete_backups(group) if each.group}
+    formed_at = min(each.snapshot_at for history in group.values() for each in history if each.group)
 
     def is_usable(backup: RunBackup) -> bool:
-        return not backup.group or (backup.run_key, backup.group) in complete
+        if backup.group:
+            return (backup.run_key, backup.group) in complete
+        # If the group's first run is incomplete, some members are unknown. Only a complete run can have them all.
+        return backup.snapshot_at > formed_at or (backup.is_complete and backup.run != backup.backup_id)
 
     if complete and not _common_run(group, is_usable):
         # A volume that has joined since the last complete run does not take that run from the others.

@@ -25,7 +25,8 @@ def review(plan: RestorePlan, arguments: argparse.Namespace, *, asks: bool = Tru
     show_restore_plan(plan, arguments)
     if arguments.dry_run:
         return FAILED if plan.problems else OK
-    if not asks or (plan.objects and confirmed(len(plan.objects), arguments, plan.pods)):
+    standbys = sum(bool(row.get("standby")) for row in plan.rows)
+    if not asks or (plan.objects and confirmed(len(plan.objects), arguments, plan.pods, standbys=standbys)):
         return None
     say("Nothing was restored." if plan.pods is None else "Nothing was changed.")
     return FAILED
@@ -77,8 +78,12 @@ def remind(plan: PlanTable) -> None:
     print_labeled((("Not restored:", f"{each.message}. {each.action}") for each in refused), sys.stderr)
 
 
-def confirmed(count: int, arguments: argparse.Namespace, pods: Sequence[str] | None = None) -> bool:
+def confirmed(
+    count: int, arguments: argparse.Namespace, pods: Sequence[str] | None = None, *, standbys: int = 0
+) -> bool:
     """Asks whether to start `count` restores. With `pods` they are a swap."""
+    if pods is None and standbys:
+        return asked(f"Restore {count} volume{'s' * (count > 1)}, and take {standbys} from the standby?", arguments)
     if pods is None:
         return asked(f"Create {count} new volume{'s' * (count > 1)}?", arguments)
     restart = f"{len(pods)} Pod{'s' * (len(pods) != 1)}" if pods else "the Pods that use them at that time"

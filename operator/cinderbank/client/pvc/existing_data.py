@@ -29,7 +29,7 @@ from cinderbank.restore.pvc_state import MOST_MEMBERS
 
 OTHER_BACKUP = "ClaimHasOtherBackup"
 _NO_BACKUP = ("NoBackupFits", "StandbyUnavailable")
-"""The backups have expired, or the standby has handed the volume over. Nothing newer can be restored then."""
+"""The backups have expired, or the standby has handed the volume over."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,11 +45,16 @@ class ExistingData:
     snapshot_at: datetime = EPOCH
     """If the backup is not known: when the PVC was created."""
     volume_id: str = ""
+    restored_at: datetime = EPOCH
+    catalog: Sequence[Point] = ()
+    """The backups of the PVC that the catalog lists."""
 
 
-def read_existing(cluster: Cluster, history: History, claim: str, volume: str) -> ExistingData | None:
+def read_existing(
+    cluster: Cluster, history: History, claim: str, volume: str, catalog: Sequence[Point]
+) -> ExistingData | None:
     """Returns None if the PVC has neither a volume nor a running restore."""
-    found = ExistingData(volume, history.at_work(claim))
+    found = ExistingData(volume, history.at_work(claim), catalog=catalog)
     if volume and not disaster_recovery.is_restored(history, claim, volume):
         return replace(found, is_restored=False)
     if restore := found.running or (disaster_recovery.maker_of(history, claim, volume) if volume else None):
@@ -58,52 +63,75 @@ def read_existing(cluster: Cluster, history: History, claim: str, volume: str) -
             found = replace(found, site=it.site, backup_id=it.backup_id, snapshot_at=it.snapshot_at)
         elif named.backup_id and is_backup_id(named.backup_id):
             found = replace(found, backup_id=named.backup_id, snapshot_at=begun_at(named.backup_id))
-        return replace(found, volume_id=status.created_volume_id or "")
+        return replace(found, volume_id=status.created_volume_id or "", restored_at=restore.age[0])
     if not volume:
         return None
+    created_at = AnyKind(cluster.api.get(claim_path(cluster.namespace, claim))).metadata.creation_timestamp or EPOCH
+    found = replace(found, snapshot_at=created_at, restored_at=created_at)
     with suppress(Forbidden):
         raw = cluster.api.get(persistent_volume_path(volume)) or {}
         found = replace(found, volume_id=at(raw, "spec.csi.volumeHandle") or "")
         words = AnyKind(raw).metadata.annotations.get(lineage.RESTORED_BACKUP, "").split()
         if len(words) == 3 and (snapshot_at := time_of(words[2])):
             return replace(found, site=words[0], backup_id=words[1], snapshot_at=snapshot_at)
-    created_at = AnyKind(cluster.api.get(claim_path(cluster.namespace, claim))).metadata.creation_timestamp
-    return replace(found, snapshot_at=created_at or EPOCH)
+    return found
 
 
-def needs_dry_run(data: ExistingData, request: RestoreRequest, catalog: Sequence[Point]) -> bool:
+def needs_dry_run(data: ExistingData, request: RestoreRequest) -> bool:
     """False if the PVC's backups in the catalog settle the matter, because none of them is part of a run."""
+    catalog = data.catalog
     if not catalog or any(each.problem or lineage.run_of(each.tags, each.backup_name) for each in catalog):
         return True
-    return not excluded_by(data, request) and max(each.at for each in catalog) != data.snapshot_at
+    return data.is_restored and not excluded_by(data, request) and max(each.at for each in catalog) != data.snapshot_at
 
 
 def conflict_of(
     data: ExistingData, request: RestoreRequest, plan: Planned | None, chosen: RunBackup | None
 ) -> Problem | None:
     """Returns why the data is not what `plan` and `chosen` would give a new PVC. The caller adds the commands."""
-    has = f"the PVC {'was restored from' if data.volume else 'gets'} the snapshot of {format_time(data.snapshot_at)}"
+    history = plan.history if plan else []
     if not data.is_restored:
         return disaster_recovery.other_volume(data.volume, "", data.running)
-    if plan and data.volume_id and not request.as_of and any(it.volume_id == data.volume_id for it in plan.history[:1]):
+    if history and data.volume_id and history[0].volume_id == data.volume_id and not request.as_of:
         return None  # the newest backup is of the PVC's own volume
-    if why := excluded_by(data, request):
-        return explained(OTHER_BACKUP, f"{has}, {why}")
-    if plan is None or (plan.problem and plan.problem.reason in _NO_BACKUP and not chosen):
-        return None
-    if chosen is None or plan.refusal:
-        return plan.problem
-    if not data.backup_id and data.running:  # its selector is not resolved yet, and will find the newest backup
-        data = replace(data, backup_id=plan.resolved.backup_id, snapshot_at=plan.resolved.snapshot_at)
-        return conflict_of(data, request, plan, chosen)
-    if not data.backup_id:
-        has = f"the PVC was created at {format_time(data.snapshot_at)}, from a backup that is not recorded"
-    is_gone = data.snapshot_at > chosen.snapshot_at and all(each.backup_id != data.backup_id for each in plan.history)
+    if history and data.running and not data.backup_id:  # its selector will find the newest backup
+        data = replace(data, backup_id=history[0].backup_id, snapshot_at=history[0].snapshot_at)
+    has, why = _describe(data), excluded_by(data, request)
+    if plan and plan.refusal:
+        written = ", and may have been written since" if data.volume else "; cancel its restore to choose another"
+        return replace(plan.refusal, message=f"{plan.refusal.message}. Note that {has}{written}")
+    if plan and not why:
+        if chosen:
+            why = _why_not_chosen(data, request, history, chosen)
+        elif plan.problem and plan.problem.reason in _NO_BACKUP and (request.as_of or not request.tag):
+            why = _why_left_over(data, request)
+        else:
+            return plan.problem
+    return explained(OTHER_BACKUP, f"{has}, {why}") if why else None
+
+
+def _describe(data: ExistingData) -> str:
+    if not (data.backup_id or data.site):
+        return f"the PVC was created at {format_time(data.snapshot_at)} from an unknown backup"
+    return f"the PVC {'was restored from' if data.volume else 'gets'} the snapshot of {format_time(data.snapshot_at)}"
+
+
+def _why_not_chosen(
+    data: ExistingData, request: RestoreRequest, history: Sequence[RunBackup], chosen: RunBackup
+) -> str:
+    """--as-of also keeps data whose backup has left the bank."""
+    is_gone = data.snapshot_at > chosen.snapshot_at and all(each.backup_id != data.backup_id for each in history)
     if data.backup_id == chosen.backup_id or (is_gone and request.as_of and request.as_of >= data.snapshot_at):
-        return None
-    gone = ". The bank no longer offers the newer backup, so this volume may be the only copy"
-    now = f"this command would now choose the snapshot of {format_time(chosen.snapshot_at)}"
-    return explained(OTHER_BACKUP, f"{has}, but {now}{gone if is_gone and data.backup_id else ''}")
+        return ""
+    why = f"but this command would now choose the snapshot of {format_time(chosen.snapshot_at)}"
+    return f"{why}. This volume may be the only copy of the newer data" if is_gone and data.backup_id else why
+
+
+def _why_left_over(data: ExistingData, request: RestoreRequest) -> str:
+    """Even if nothing can be restored, a later backup of the source shows that the data is not from this failover."""
+    times = (each.at for each in data.catalog if each.key.volume_id != data.volume_id)
+    later = [each for each in times if data.restored_at < each <= (request.as_of or each)]
+    return f"but the catalog lists a snapshot of {format_time(max(later))}" if later else ""
 
 
 def excluded_by(data: ExistingData, request: RestoreRequest) -> str:

@@ -105,7 +105,7 @@ class _Survey:
     in_own_banks: dict[str, set[str]] = field(default_factory=dict)
     """Those PVCs."""
     catalog: dict[tuple[str, tuple[str, str] | None], list[Point]] = field(default_factory=dict)
-    """The backups of each source PVC in the up-to-date catalogs of a namespace."""
+    """The backups of each source PVC in the catalogs of a namespace."""
 
     def add_bank(self, backend: ClusterBackend, *, may_be_empty: bool = False) -> None:
         """Plans the PVCs that the bank of this namespace has for it."""
@@ -225,9 +225,10 @@ class _Survey:
         for claim, source in sources.items():
             label, bank = f"{backend.namespace}/{claim}", other_banks.get(claim)
             spec = claim_spec(request, bank or backend.bank_name, backend.credentials, source)
-            if data := existing_data.read_existing(backend.cluster, history, claim, volumes.get(claim, "")):
+            listed = self.catalog.get((backend.namespace, source), ())
+            if data := existing_data.read_existing(backend.cluster, history, claim, volumes.get(claim, ""), listed):
                 part.existing[label] = data
-                if existing_data.needs_dry_run(data, request, self.catalog.get((backend.namespace, source), ())):
+                if existing_data.needs_dry_run(data, request) or backend.gaps():
                     # This dry run only finds the backup, so it must not fail because the PVC exists.
                     specs[label] = merged(spec, {"target": {"persistentVolumeClaim": None}})
             elif bank:
@@ -257,14 +258,15 @@ class _Survey:
     def check_existing(self, part: _Part) -> None:
         """Reports each PVC that has other data than a first run of the command would give it. Call it after all
         namespaces are planned, because one --as-of has to keep the data of all."""
-        conflicts = {}
+        conflicts, notes = {}, []
         for label, data in part.existing.items():
             if problem := existing_data.conflict_of(
                 data, self.request, part.lookups.get(label), part.chosen.get(label)
             ):
                 conflicts[label] = problem
             else:
-                self.notes.append(part.keep(label, data))
+                notes.append(part.keep(label, data))
+        self.notes[:0] = notes
         rollback = partial(part.command, self.request, ["rollback"])
         bound = {label: it for label, it in part.lookups.items() if label in conflicts and part.existing[label].volume}
         rollbacks = dict(existing_data.rollback_commands(bound, part.chosen, rollback))
@@ -282,7 +284,7 @@ class _Survey:
                 self.problems[label] = problem
 
     def _note_catalog(self, backend: ClusterBackend, points: Sequence[Point]) -> None:
-        for each in () if backend.gaps() else points:
+        for each in points:
             self.catalog.setdefault((backend.namespace, each.last_claim), []).append(each)
 
 

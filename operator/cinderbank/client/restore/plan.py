@@ -8,13 +8,17 @@ from dataclasses import dataclass, field
 from enum import Enum, auto
 from typing import Any, Self
 
+from cinderbank.api.view import or_empty
+from cinderbank.api.volume_restore import Placement
 from cinderbank.bank.catalog.run_choice import RUNS_DIFFER
 from cinderbank.bank.catalog.selector import MOST_WARNINGS, PASSED_OVER
 from cinderbank.client.advice import Problem
 from cinderbank.client.cluster import Cluster
 from cinderbank.client.creation import create_once
 from cinderbank.client.restore.dry_run import Planned, quota_warning
+from cinderbank.facts import Warned
 from cinderbank.kube.objects import Raw
+from cinderbank.restore.standby.plan import NOT_USED
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,7 +61,10 @@ class PlanTable:
 
 
 def reminders_of(plans: Sequence[Planned]) -> list[str]:
-    found = Counter(it for each in plans for it in each.choice_warnings if it.reason in (RUNS_DIFFER, PASSED_OVER))
+    """A standby that is not used counts too, because it may have newer data than the bank."""
+    placed = (it for each in plans for it in or_empty(each.restore.status.placement, Placement).warnings)
+    every = (*(it for each in plans for it in each.choice_warnings), *(Warned(it.reason, it.message) for it in placed))
+    found = Counter(each for each in every if each.reason in (RUNS_DIFFER, PASSED_OVER, NOT_USED))
     texts = [each.message for each in sorted(found, key=lambda each: (each.reason != RUNS_DIFFER, -found[each]))]
     more = [f"the plan has {len(texts) - MOST_WARNINGS} more warnings of this kind"] * (len(texts) > MOST_WARNINGS)
     return [*texts[:MOST_WARNINGS], *more]

@@ -379,6 +379,7 @@ class PolicyReconciler:
         units = units_of(everything, selection.servers, has_hooks=has_hooks)
         sets = sets_of(tick.key.name, memory.run.at, divided, frozenset(plan.left_out), units)
         missing, names = frozenset(plan.create), {each.id: each.name for each in selection.volumes}
+        size = len(within(selection.volumes, tick.spec.max_volumes, set())) + len(selection.unseen)
         number_of = cache(partial(run_number, tick.children))
         for volume_id in (each for each in sets if each in missing):
             if made == BATCH:
@@ -390,7 +391,7 @@ class PolicyReconciler:
                 server = self._server_of(tick, selection, volume_id, memory.run)
                 name, attempt = names.get(volume_id, ""), chosen[volume_id]
                 number = number_of(attempt.run_at if attempt else memory.run.at)
-                notes = {RUN_SIZE_TAG: str(len(everything)), RUN_NUMBER_TAG: str(number)}
+                notes = {RUN_SIZE_TAG: str(size), RUN_NUMBER_TAG: str(number)}
                 self.objects.create_child(
                     tick.key, tick.spec, volume_id, memory.run, server, sets[volume_id], attempt, name, notes
                 )

@@ -253,7 +253,8 @@ def test_what_a_child_is() -> None:
     child = house.children()[0]
     metadata = child["metadata"]
     assert not metadata.keys() & {"ownerReferences", "finalizers"}
-    assert metadata["annotations"] == {"cinderbank.io/volume-name": volume(1).name}
+    of_run = {"cinderbank.io/run-number": "1", "cinderbank.io/run-size": "3"}
+    assert metadata["annotations"] == {"cinderbank.io/volume-name": volume(1).name, **of_run}
     assert metadata["labels"].items() >= labels_of("nightly", volume_id(1), START).items()
     assert metadata["labels"]["team"] == "db"
     assert not any("argo" in key or "flux" in key for key in metadata["labels"])

@@ -1,0 +1,234 @@
+"""The commands of the disaster recovery runbook after incomplete runs, rehearsals and earlier failovers."""
+
+import json
+import re
+import shlex
+from functools import partial
+
+from cinderbank import lineage
+from cinderbank.kube.paths import object_path, persistent_volume_path
+from cinderbank.ports.jobs import BackupTransfer
+from tests.life.claim_commands import Shop
+from tests.life.clock import MINUTE
+from tests.life.forks import in_fork
+from tests.life.recovery_site import RecoverySite
+
+RUNBOOK = "restore --all-pvcs --site=site-a --same-run --yes --wait"
+
+
+def _configure(shop, policy, **spec):
+    shop.kube.merge_patch(object_path("VolumeBackupPolicy", "team", policy), {"spec": spec})
+
+
+def _back_up(shop, text, failing=None, runs=1, policy="db"):
+    volume = failing and shop.team.disks[failing].volume.id
+    shop.fail_jobs(lambda request: isinstance(request, BackupTransfer) and request.source.id == volume)
+    for disk in shop.team.of(policy):
+        disk.volume.content = f"{disk.name} {text}"
+    for _ in range(runs):
+        _configure(shop, policy, trigger=str(shop.site.clock.seconds))
+        shop.site.run(4 * MINUTE)
+
+
+def _run(site, line, code=0):
+    text = site.runs(*shlex.split(line), code=code).text
+    print(text)
+    assert not code or "may begin" not in text
+    return text
+
+
+def _suggested(text, word):
+    return next(each for each in re.findall("`cinderbank ([^`]+)`", text)[1:] if word in each) + " --yes"
+
+
+def _data(site):
+    site.run(MINUTE)
+    return [site.team.volume_of(each).content.split()[1] for each in site.team.of("db")]
+
+
+def _plan(shop, words, code=0):
+    """Returns the planned data of each volume, and the warnings."""
+    done = shop.site.command("restore", *words.split(), "--dry-run", "-o", "json")
+    assert done.code == code, done.text
+    plan, backups = json.loads(done.out), {it.id: it for each in shop.team.disks.values() for it in each.backups}
+    return dict(backups[row["backupID"]].content.split()[:2] for row in plan["plan"]), " ".join(plan["warnings"])
+
+
+def _rehearse(shop):
+    site = RecoverySite(shop.team, "Ceph")
+    _run(site, RUNBOOK)
+    site.mount_volumes()
+    site.run(MINUTE)
+    return site
+
+
+def a_site_is_lost_during_a_run(shop):
+    site = RecoverySite(shop.team, "Ceph")
+    _run(site, "standby --all-pvcs --wait")
+    _back_up(shop, "third", "wal")
+    for line in (RUNBOOK.replace(" --same-run", ""), RUNBOOK):
+        reminder, verdict = _run(site, line).partition("may begin")[0].splitlines()[-2:]
+        assert re.match("Attention.*backup of team/wal. --mixed-runs", reminder) and verdict.endswith("The sync ")
+    assert site.start_application() == ["data-db-0 second", "wal second"]
+
+
+def every_way_to_name_a_group_gives_one_run(shop):
+    _back_up(shop, "third", "wal")
+    _back_up(shop, "third", "web-data", policy="web")
+    by_id = " ".join(each.volume.id for each in shop.disks)
+    for words in ("--all-volumes", by_id, "web-root web-data", "--server web"):
+        data, warnings = _plan(shop, words)
+        assert "third" not in data.values() and re.search("--mixed-runs|--allow-incomplete", warnings), warnings
+    data, warnings = _plan(shop, "--all-volumes --same-run --mixed-runs")
+    assert data["data-db-0"] == data["web-root"] == "third" and warnings.count("different runs") == 2
+    data, warnings = _plan(shop, "web-root")
+    assert data == {"web-root": "third"} and "web-data of the same consistency group" in warnings
+
+
+def an_automatic_set_goes_back_only_on_request_and_not_far(shop):
+    _configure(shop, "nightly", retention=dict.fromkeys(("keepDaily", "keepWeekly", "keepMonthly")) | {"keepLast": 1})
+    _back_up(shop, "third", policy="nightly")
+    _back_up(shop, "fourth", "mail", runs=2, policy="nightly")
+    data, warnings = _plan(shop, "files mail")
+    assert data == {"files": "fourth", "mail": "third"} and re.search("different runs.*--same-run", warnings)
+    assert _plan(shop, "files mail --same-run")[0] == {"files": "third", "mail": "third"}
+    _back_up(shop, "fifth", "mail", policy="nightly")
+    assert len(shop.team.stored(shop.team.disks["files"])) == 2
+    data, warnings = _plan(shop, "files mail --same-run")
+    assert data == {"files": "fifth", "mail": "third"} and "different runs" in warnings
+
+
+def the_user_chooses_if_the_complete_run_is_old(shop):
+    _back_up(shop, "third", "wal", runs=3)
+    site = RecoverySite(shop.team, "Ceph")
+    said = _run(site, RUNBOOK, 1)
+
+    def choose(option):
+        _run(site, _suggested(said, option))
+        site.mount_volumes()
+        return _data(site)
+
+    assert in_fork(partial(choose, "--as-of")) == ["second", "second"]
+    assert in_fork(partial(choose, "--mixed-runs")) == ["third", "second"]
+    said = _run(site, "restore files --pvc data-db-0 --pvc wal --yes --wait", 1)
+    assert [each.name for each in site.cloud.volumes.values()] == ["files"] and "Not restored:" in said
+    _run(site, _suggested(said, "--as-of"))
+    assert _data(site) == ["second", "second"]
+
+
+def a_rollback_finds_a_run_behind_many_incomplete_ones(shop):
+    _configure(shop, "db", template={"spec": {"hooks": None}})
+    shop.site.clock.advance(48 * 60 * MINUTE)
+    _back_up(shop, "third", "wal", runs=2)
+    shop.site.clock.advance(48 * 60 * MINUTE)
+    _back_up(shop, "third", "wal", runs=5)
+    assert _plan(shop, "-l app=db --replace")[0] == {"data-db-0": "second", "wal": "second"}
+
+
+def a_manual_set_records_its_size(shop):
+    _back_up(shop, "third", "mail", runs=0, policy="nightly")
+    shop.runs("backup files mail --set set.name=upgrade --set set.size=2 --wait", 1)
+    assert "third" not in _plan(shop, "files mail")[0].values()
+
+
+def one_backup_command_is_a_run_of_a_group(shop):
+    _back_up(shop, "third", runs=0, policy="web")
+    shop.runs("backup web-root web-data --wait")
+    assert _plan(shop, "web-root web-data")[0] == {"web-root": "third", "web-data": "third"}
+
+
+def the_pvcs_of_a_rehearsal_are_not_approved(shop):
+    site = _rehearse(shop)
+
+    def fail_over(forgotten):
+        for raw in site.all("VolumeRestore") if forgotten else ():
+            site.kube.drop(object_path("VolumeRestore", "team", raw["metadata"]["name"]))
+        _run(site, RUNBOOK)
+        for raw in site.kube.stored(persistent_volume_path()) if forgotten == "annotations" else ():
+            patch = {"metadata": {"annotations": {lineage.RESTORED_BACKUP: None}}}
+            site.kube.merge_patch(persistent_volume_path(raw["metadata"]["name"]), patch)
+        _back_up(shop, "third")
+        _back_up(shop, "fourth", "wal")
+        said = _run(site, RUNBOOK, 1)
+        times = [f"{each.at:%FT%TZ}" for each in shop.disks[1].backups[-1 if forgotten == "annotations" else -2 :]]
+        assert all(each in said for each in times) and "may have been written since" in said
+        assert "may begin" in _run(site, f"{RUNBOOK} {re.search(r'with (--as-of=[^ ]+) to keep', said)[1]}")
+        assert _data(site) == ["second", "second"]
+        _run(site, _suggested(said, "rollback"))
+        assert _data(site) == ["third", "third"] and "may begin" in _run(site, RUNBOOK)
+
+    for forgotten in ("", "restores", "annotations"):
+        in_fork(partial(fail_over, forgotten))
+
+
+def a_rehearsal_is_not_approved_if_the_user_has_to_choose(shop):
+    site = _rehearse(shop)
+    _back_up(shop, "third", "wal", runs=3)
+    said = _run(site, RUNBOOK, 1)
+    assert "may have been written since" in said
+    _run(site, _suggested(said, "--mixed-runs"))
+    assert _data(site) == ["third", "second"]
+
+
+def the_reserved_volumes_of_a_rehearsal_are_not_approved(shop):
+    site = RecoverySite(shop.team, "Ceph")
+    _run(site, RUNBOOK)
+    _back_up(shop, "third")
+    for line in re.findall("`cinderbank (cancel [^`]+)`", _run(site, RUNBOOK, 1)):
+        _run(site, line)
+    _run(site, RUNBOOK)
+    site.mount_volumes()
+    assert _data(site) == ["third", "third"]
+
+
+def a_standby_that_a_rehearsal_used_up_is_not_approved(shop):
+    site, as_is = RecoverySite(shop.team, "Ceph"), f"{RUNBOOK} --standby=as-is"
+    _run(site, "standby --all-pvcs --wait")
+    _run(site, as_is)
+    _run(site, as_is)
+    site.run(MINUTE)
+    _back_up(shop, "third")
+    site.run(11 * MINUTE)
+    site.lose_the_bank()
+    assert "the catalog lists a snapshot" in _run(site, as_is, 1)
+
+
+def mixed_volumes_are_approved_only_with_the_option(shop):
+    _back_up(shop, "third", "wal")
+    site = RecoverySite(shop.team, "Ceph")
+    _run(site, f"{RUNBOOK} --mixed-runs")
+    assert "with --mixed-runs to keep it" in _run(site, RUNBOOK, 1)
+    assert "different runs" in _run(site, f"{RUNBOOK} --mixed-runs")
+
+
+def pvcs_that_came_too_early_are_rolled_back_together(shop):
+    _back_up(shop, "third", "wal")
+    site = RecoverySite(shop.team, "Ceph")
+    site.mount_volumes()
+    _run(site, _suggested(_run(site, RUNBOOK, 1), "rollback"))
+    assert _data(site) == ["second", "second"]
+
+
+def backups_of_the_restored_pvcs_do_not_make_them_outdated(shop):
+    shop.lose_the_cluster()
+    shop.runs(RUNBOOK)
+    shop.sync()
+    shop.runs("backup --pvc data-db-0 --pvc wal --wait")
+    assert "may begin" in shop.runs(RUNBOOK)
+
+
+def a_data_source_warns_of_different_runs(shop):
+    def warned_pvcs(failing):
+        _back_up(shop, "third", failing)
+        shop.lose_the_cluster()
+        shop.team.sync(fills=True)
+        shop.site.run(10 * MINUTE)
+        every = shop.site.operator._context.events._waiting.queue  # no thread writes them in a simulation
+        events = (it for it in every if (it["type"], it["reason"]) == ("Warning", "BackupsOfDifferentRuns"))
+        return sorted({each["regarding"]["name"] for each in events})
+
+    assert in_fork(partial(warned_pvcs, None)) == []
+    assert warned_pvcs("wal") == ["data-db-0", "wal"]
+
+
+prepare = Shop

@@ -1,0 +1,32 @@
+"""Tests which sources a standby selects. tests/unit/bank/catalog/test_run_choice.py tests their runs."""
+
+import pytest
+
+from cinderbank import lineage
+from cinderbank.api.volume_standby import StandbySelector
+from cinderbank.controllers.standby.survey import selects
+from tests.unit.bank.catalog.test_run_choice import Bank, run
+
+
+def test_a_pvc_is_followed_to_its_next_volume():
+    claim = {lineage.CLAIM_NAMESPACE_TAG: "shop", lineage.CLAIM_NAME_TAG: "data"}
+    targets = Bank(run(1, "a", 1, claim) + run(2, "b", 1, claim)).survey([]).targets
+    assert {source: each.volume_name for source, each in targets.items()} == {"shop/data": "b"}
+
+
+@pytest.mark.parametrize(
+    ("selector", "expected"),
+    [
+        ({}, "abc"),
+        ({"volumes": ["a", "name-c"]}, "ac"),
+        ({"pvcs": ["data"]}, "a"),
+        ({"pvcs": ["blog/data", "c"]}, "b"),
+        ({"namespaces": ["blog"], "volumes": ["c"]}, "bc"),
+        ({"exclude": ["data", "name-c"]}, "b"),
+        ({"namespaces": ["shop", "blog"], "exclude": ["blog/data"]}, "a"),
+        ({"volumes": ["name-c"], "exclude": ["c"]}, ""),
+    ],
+)
+def test_the_selector(selector, expected):
+    sources, parsed = {"a": "shop/data", "b": "blog/data", "c": "c"}, StandbySelector.read(selector, "selector")
+    assert [it for it, source in sources.items() if selects(parsed, "shop", source, it, f"name-{it}")] == [*expected]
