@@ -301,8 +301,11 @@ class FakeCinder:
             volume = self._volume(volume_id)
             if volume.status != "available" or size_gib <= volume.size_gib:
                 raise Conflict(f"volume {volume_id} is {volume.status} and has {volume.size_gib} GiB")
-            volume.status, volume.size_gib = "extending", size_gib
-            volume.next = [(self.cloud.after(1), "available")]
+            volume.status = "extending"
+            if any(each.volume_id == volume_id for each in self.cloud.snapshots.values()):
+                volume.next = [(self.cloud.after(1), "error_extending")]  # as with Storwize and several other drivers
+            else:
+                volume.size_gib, volume.next = size_gib, [(self.cloud.after(1), "available")]
 
     def offer_volume(self, volume_id: VolumeId) -> VolumeOffer:
         with self._faults.effect("offer_volume"):

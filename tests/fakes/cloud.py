@@ -56,6 +56,7 @@ class Volume:
     encryption: VolumeEncryption | None = None
 
     changes = attachments = 0  # the stored runs of earlier releases lack them
+    second_save_at = None
 
     def __setattr__(self, name, value):
         """Counts the changes that Cinder's updated_at shows, and the attachments."""
@@ -267,18 +268,19 @@ class FakeCloud:
     flattens_clones = False
     """Cinder's RBD driver does that since 2023.2, so that their snapshot can be deleted."""
 
+    second_save_seconds = 0.3
+    """So long after a new volume has become available, Cinder's volume manager saves it again."""
+
+    def restart_driver(self) -> None:
+        """Some drivers save the record of every volume when cinder-volume starts."""
+        for volume in self.volumes.values():
+            volume.changes += 1
+
     def settle(self) -> None:
         """Apply all changes that are due."""
         now = self.clock.now()
         for volume in list(self.volumes.values()):
-            while volume.next and volume.next[0][0] <= now:
-                volume.status = volume.next.pop(0)[1]
-                if volume.status == "gone":
-                    del self.volumes[volume.id]
-                    if volume.encryption is not None:
-                        self.secrets.pop(volume.encryption.key_id, None)
-                elif volume.status == "error" and volume.told_on_error is not None:
-                    self.tell(*volume.told_on_error, volume.id)
+            self._settle_volume(volume, now)
         for snapshot in list(self.snapshots.values()):
             while snapshot.next and snapshot.next[0][0] <= now:
                 self._snapshot_becomes(snapshot, snapshot.next.pop(0)[1])
@@ -287,6 +289,21 @@ class FakeCloud:
                 image.status = image.next.pop(0)[1]
                 if image.status == "gone":
                     self.take_away(image)
+
+    def _settle_volume(self, volume: Volume, now: datetime) -> None:
+        while volume.next and volume.next[0][0] <= now:
+            at, status = volume.next.pop(0)
+            if volume.status in ("creating", "downloading") and status == "available":
+                volume.second_save_at = at + timedelta(seconds=self.second_save_seconds)
+            volume.status = status
+            if volume.status == "gone":
+                del self.volumes[volume.id]
+                if volume.encryption is not None:
+                    self.secrets.pop(volume.encryption.key_id, None)
+            elif volume.status == "error" and volume.told_on_error is not None:
+                self.tell(*volume.told_on_error, volume.id)
+        if volume.second_save_at and volume.second_save_at <= now:
+            volume.changes, volume.second_save_at = volume.changes + 1, None
 
     def _snapshot_becomes(self, snapshot: Snapshot, status: str) -> None:
         children = [v for v in self.volumes.values() if v.parent == snapshot.id]

@@ -1,4 +1,4 @@
-"""Runs the scenes of standby.py."""
+"""Runs the scenes of standby.py and standby_safety.py."""
 
 import pytest
 
@@ -10,4 +10,12 @@ from tests.life.processes import scenes_of
     "scene", scenes_of("standby", nightly="^killed", sweep="^(more|a_copy|a_stuck|an_ad|an_emp|a_roll|deletion)")
 )
 def test_with_a_warm_standby(play, scene):
+    play(scene)
+
+
+@pytest.mark.timeout(1800)
+@pytest.mark.parametrize(
+    "scene", scenes_of("standby_safety", nightly="^killed", sweep="^(no_kind|a_recreated_s|two_days)")
+)
+def test_a_standby_keeps_its_data_and_reports_it(play, scene):
     play(scene)

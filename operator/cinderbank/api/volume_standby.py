@@ -82,6 +82,9 @@ class VolumeStandbySpec(ApiModel):
     deletion_policy: Literal["Retain", "Delete"] = "Retain"
     """What happens to a standby volume when this object is deleted or no longer selects it. Retain keeps it, and a
     VolumeStandby with the same namespace and name can adopt it. Volumes that were handed over are never deleted."""
+    accepted_volume_ids: _Names = Field(alias="acceptedVolumeIDs", default=())
+    """IDs of volumes at the original site that the standby may follow although they are unrelated to the ones it holds,
+    for example after a PVC was recreated. Their backups overwrite the standby's data."""
 
 
 class StandbyBackup(ApiModel):
@@ -126,7 +129,30 @@ class Lease(ApiModel):
     stage: Literal["Writing", "Written", "Released"] = "Writing"
     """Writing, Written, or Released once the VolumeRestore may keep the volume."""
     release_by: Time | None = Field(alias="releaseTime", default=None)
-    """When the volume is released even if its snapshot still exists."""
+    """When the volume is released to the application even if its snapshot still exists."""
+    skips_verification: bool = False
+    """True if a change of Cinder's updated_at does not stop the handover: the volume is a new clone of the snapshot, or
+    the VolumeRestore has spec.allowUnverified."""
+
+
+class Hold(ApiModel):
+    """Why the data of the volume must not be overwritten."""
+
+    reason: Word
+    """StandbyAheadOfBank or StandbySourceReplaced."""
+    message: Word
+    """Human-readable explanation."""
+    new_volume_id: Word | None = None
+    """The unrelated volume that the PVC has now. To follow it, add it to spec.acceptedVolumeIDs."""
+
+
+class Extension(ApiModel):
+    """An extension of a verified volume. It explains the next change of Cinder's updated_at."""
+
+    size_gib: Count
+    """The requested size."""
+    seen_at: Time = Field(alias="lastSeenTime")
+    """When the volume was last seen unchanged or extending."""
 
 
 class Refusal(ApiModel):
@@ -158,6 +184,8 @@ class Handover(ApiModel):
     """ID of the volume. Once it is deleted, a new standby volume is created."""
     is_as_is: bool = Field(alias="asIs", default=False)
     """True if it was taken without the bank. The other volumes of its run then stay at that run."""
+    release_by: Time | None = Field(alias="releaseTime", default=None)
+    """Set while the volume's snapshot is being deleted. The VolumeRestore waits for that, at most until this time."""
 
 
 class SourceProperties(ApiModel):
@@ -191,6 +219,8 @@ class StandbyVolume(ApiModel):
     """NAMESPACE/NAME of the backed-up PVC, or the ID of a backed-up volume without a PVC."""
     source_volume_id: Word = ""
     """ID of the backed-up volume."""
+    origin_id: Word | None = None
+    """ID of the first volume in its lineage. Rollbacks and restores keep it."""
     name: Word = ""
     """Name of the backed-up volume."""
     properties: SourceProperties = Field(alias="sourceProperties", default_factory=SourceProperties)
@@ -220,13 +250,19 @@ class StandbyVolume(ApiModel):
     snapshot_id: CloudID | None = None
     """The snapshot that preserves the recovery point during an update."""
     busy_since: Time | None = Field(alias="busySinceTime", default=None)
-    """Since when Cinder has been creating the volume, or creating or deleting a snapshot of it."""
+    """Since when Cinder has been creating or extending the volume, or creating or deleting a snapshot of it."""
     update: Word | None = None
     """Name of the VolumeRestore of the current update."""
     lease: Lease | None = None
     """The VolumeRestore that may write the volume."""
     handover: Handover | None = None
     """Set once a restore has taken the volume."""
+    hold: Hold | None = None
+    """Set while the volume may have the only copy of its data. Neither an update nor a restore overwrites it."""
+    extension: Extension | None = None
+    """For internal use. Set while the operator extends the volume."""
+    cloned_for: Word | None = None
+    """For internal use. UID of the VolumeRestore for which the volume was created from the snapshot."""
     failure: Failure | None = None
     """Why the volume is not created or updated."""
     failures: Count = 0

@@ -75,7 +75,7 @@ def cell_of(raw: Raw, column: Column) -> str:
     of_condition = re.search(r'type=="(\w+)"\)\]\.(\w+)', column.path)
     value = condition(raw, of_condition[1]).get(of_condition[2]) if of_condition else at(raw, column.path[1:])
     if column.type == "date" and (moment := time_of(value)):
-        return age_of(moment) if column.name == "Age" else f"{moment:%Y-%m-%d %H:%M:%S}Z"
+        return age_of(moment) if column.name in ("Age", "Lag") else f"{moment:%Y-%m-%d %H:%M:%S}Z"
     if isinstance(value, dict):
         return ",".join(f"{name}={text}" for name, text in value.items())
     return "" if value is None else str(value)

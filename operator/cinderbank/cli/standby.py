@@ -26,7 +26,7 @@ from cinderbank.cli.schedule import OBJECT_NAME, spec_changes
 from cinderbank.client.advice import problems
 from cinderbank.client.cluster import Cluster, title
 from cinderbank.client.policy.updates import change_spec
-from cinderbank.client.standby import StandbyRequest, only_other_site, standby_spec
+from cinderbank.client.standby import StandbyRequest, only_other_site, standby_spec, with_new_volumes_accepted
 from cinderbank.errors import InvalidSpec, Unavailable
 from cinderbank.kube.objects import VOLUME_STANDBY, Raw
 from cinderbank.model import API_VERSION
@@ -50,6 +50,11 @@ from cinderbank.model import API_VERSION
     *MAPPING_OPTIONS,
     Option(
         "--max-lag", type=duration, metavar="DURATION", help="alert if the data of a volume is older (default: 26h)"
+    ),
+    Option(
+        "--accept-new-volumes",
+        action="store_true",
+        help="follow the PVCs that were recreated, and overwrite the standby's data of their old volumes",
     ),
     SET,
     AGREEMENT,
@@ -100,6 +105,8 @@ def standby(arguments: argparse.Namespace) -> int:
             "cloudCredentialsRef": backend.credentials,
         }
     )
+    if old and arguments.accept_new_volumes:
+        before = with_new_volumes_accepted(old)
     spec, metadata = standby_spec(request, before, cluster.namespace), {"name": name, "namespace": cluster.namespace}
     body: Raw = {"apiVersion": API_VERSION, "kind": VOLUME_STANDBY, "metadata": metadata, "spec": spec}
     if is_manifest or (arguments.dry_run and arguments.output != "json"):
@@ -129,6 +136,8 @@ def _store(cluster: Cluster, old: Raw | None, body: Raw, arguments: argparse.Nam
     print_labeled(spec_changes(before.dump(), after.dump()), sys.stderr)
     if after.deletion_policy == "Delete" and after.selector != before.selector:
         say("Warning: the standby volumes that are no longer selected will be deleted.")
+    if {*after.accepted_volume_ids} - {*before.accepted_volume_ids}:
+        say("Warning: the backups of these volumes will overwrite the standby's data, which may be the only copy.")
     return (
         change_spec(cluster, old, body["spec"], VolumeStandbySpec)
         if asked(f"Change {title(old)}?", arguments)

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import timedelta
 
+from cinderbank.api.view import VolumeStandby
 from cinderbank.api.volume_standby import VolumeStandbySpec
 from cinderbank.bank.catalog.selector import Point
 from cinderbank.bank.layout import is_uuid
@@ -34,6 +35,13 @@ def only_other_site(points: Iterable[Point], own_site: str) -> str:
     if len(others := sites - {own_site}) != 1:
         raise InvalidSpec(f"choose a site with --site; the bank has backups of: {', '.join(sorted(sites)) or 'none'}")
     return others.pop()
+
+
+def with_new_volumes_accepted(standby: Raw) -> Raw:
+    """Returns the spec with the unrelated volumes that the status reports. Later ones need another confirmation."""
+    holds = (each.hold for each in VolumeStandby(standby).status.volumes if each.hold)
+    new_ids = sorted({each.new_volume_id for each in holds if each.new_volume_id})
+    return {**standby["spec"], **({"acceptedVolumeIDs": new_ids} if new_ids else {})}
 
 
 def standby_spec(request: StandbyRequest, before: Raw, namespace: str) -> Raw:

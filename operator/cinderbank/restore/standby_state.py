@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from datetime import datetime
 from enum import StrEnum
 from typing import Protocol
 
 from cinderbank import lineage
-from cinderbank.facts import BackupId, Updated
+from cinderbank.facts import BackupId, Updated, Warned
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.runs.intents import STANDBY_TAG
 from cinderbank.runs.state import Transport
@@ -21,6 +22,9 @@ UNDESCRIBED_TAG = f"{STANDBY_TAG}-undescribed"
 """On a recovery point of which only the basic properties are known without the bank."""
 NEEDS_TRANSPORT = "StandbyNeedsTransport"
 UNAVAILABLE = "StandbyUnavailable"
+MODIFIED = "StandbyModified"
+AHEAD_OF_BANK = "StandbyAheadOfBank"
+SOURCE_REPLACED = "StandbySourceReplaced"
 
 
 class StandbyMode(StrEnum):
@@ -91,7 +95,12 @@ class Offer:
     """True once the restore may keep the volume."""
     refusal: str
     message: str
-    warning: str = ""
+    warnings: tuple[Warned, ...] = ()
+    skips_verification: bool = False
+    busy_until: datetime | None = None
+    """Set while a released volume still has a snapshot: the end of the wait for its deletion."""
+    fetch_bytes: int | None = None
+    """Only in a dry run: what the restore would fetch from the bank, if that is known."""
 
 
 class Standbys(Protocol):

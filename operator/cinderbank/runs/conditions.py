@@ -76,8 +76,14 @@ def phase_of(memory: Memory, deleting: bool, phases: Sequence[tuple[str, Phase]]
         return Phase.QUEUED
     phase = next((phase for step, phase in phases if intents.find(memory, step)), Phase.PENDING)
     # With a direct transport, the new volume of a restore comes before the transfer.
-    is_writing = phase is Phase.CREATING_VOLUME and memory.is_direct and intents.find(memory, intents.TRANSFER)
-    return Phase.TRANSFERRING if is_writing else phase
+    has_volume = memory.has_standby_volume or (memory.is_direct and intents.find(memory, intents.TRANSFER))
+    return Phase.TRANSFERRING if phase is Phase.CREATING_VOLUME and has_volume else phase
+
+
+def phase_message(memory: Memory, phase: Phase) -> str:
+    if phase is Phase.TRANSFERRING and memory.has_standby_volume:
+        return "using the standby volume, and transferring only what it lacks"
+    return PHASE_MESSAGES.get(phase, "")
 
 
 def kstatus(s: Situation) -> tuple[Condition, ...]:

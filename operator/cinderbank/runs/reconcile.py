@@ -28,7 +28,7 @@ from cinderbank.errors import (
 from cinderbank.facts import Condition, TransferProgress
 from cinderbank.runs import intents
 from cinderbank.runs.cleanup import ends_empty_handed
-from cinderbank.runs.conditions import PHASE_MESSAGES, Situation, phase_of
+from cinderbank.runs.conditions import Situation, phase_message, phase_of
 from cinderbank.runs.retry import NO_TRANSFER_SLOT, as_cinderbank_error, recovered, with_error
 from cinderbank.runs.rules import L, as_shown
 from cinderbank.runs.state import Identity, M, Memory, Observed, Phase, Record, Report, Temporary
@@ -191,7 +191,7 @@ def _report(kind: Kind[L], initial: L, memory: Memory, observed: L | None, waiti
         memory=memory,
         deleting=initial.identity.deleting,
         working_reason=waiting.reason if waiting else str(phase),
-        working_message=waiting.message if waiting else PHASE_MESSAGES.get(phase, ""),
+        working_message=waiting.message if waiting else phase_message(memory, phase),
         temporaries=left,
         is_observed=observed is not None,
     )
@@ -256,7 +256,7 @@ def _emit_events(kind: Kind[L], initial: L, records: Records, memory: Memory) ->
     before, deleting = initial.memory, initial.identity.deleting
     phase, outcome = phase_of(memory, deleting, kind.phases), memory.outcome
     if phase is not phase_of(before, deleting, kind.phases):
-        message = PHASE_MESSAGES.get(phase, "") if outcome is None else outcome.message
+        message = phase_message(memory, phase) if outcome is None else outcome.message
         records.event(str(phase), message, warning=phase is Phase.FAILED)
     if outcome is None and is_lasting(memory) and not is_lasting(before) and (cause := cause_of(memory)):
         records.event(cause.reason, cause.message, warning=True)

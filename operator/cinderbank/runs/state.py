@@ -244,6 +244,11 @@ class Memory:
     """The most that any attempt of the present transfer has processed."""
 
     @property
+    def has_standby_volume(self) -> bool:
+        """True for a restore that updates or takes a standby volume instead of creating one."""
+        return False
+
+    @property
     def is_direct(self) -> bool:
         """True if a transport is chosen whose job accesses the data itself, without a Glance image."""
         return self.transport is not None and self.transport not in _THROUGH_GLANCE

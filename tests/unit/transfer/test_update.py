@@ -5,6 +5,7 @@ from dataclasses import replace
 
 import pytest
 
+from cinderbank.bank.data.difference import bytes_to_fetch
 from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.format.crypto import KeyEncryptionKey
 from cinderbank.bank.format.index import Geometry
@@ -206,3 +207,16 @@ def test_an_interrupted_update_is_repeated_or_reverted(standby, then):
     standby.tamper(7 * CHUNK, standby.source[7 * CHUNK : 7 * CHUNK + BLOCK])  # a chunk that was written in part
     standby.update(then, is_untouched=False)
     assert then == 0 or standby.fetched() == {last}
+
+
+def test_the_estimate_is_what_an_update_fetches(standby):
+    for offset, length in ((0, 100), (CHUNK, CHUNK), (BLOCK, 100), (9 * CHUNK, 100), (0, 0)):
+        standby.change(offset, length)
+        standby.back_up()
+    for number in (1, 4, 5, 2, 0, 5):
+        new, old = (
+            BackupReader.open(standby.store, SITE, BACKUPS[it], standby.bank.keys) for it in (number, standby.base)
+        )
+        estimate = bytes_to_fetch(new, old)
+        standby.update(number)
+        assert estimate == sum(len(standby.store.objects[key]) for key in standby.fetched())

@@ -493,8 +493,8 @@ class RestoreReconciler(Reconciler):
 
     def _world(self, key: Key, raw: Raw, spec: Any, bank_name: str, records: Records, memory: Memory) -> TickContext:
         world = cast(RestoreContext, super()._world(key, raw, spec, bank_name, records, memory))
-        mode, seen_at = spec.standby or StandbyMode.AUTO, self._seen_at.setdefault(key.uid, {})
-        return replace(world, standbys=KubeStandbys(self._context, key, mode, bank_name, world.project, seen_at))
+        seen_at = self._seen_at.setdefault(key.uid, {})
+        return replace(world, standbys=KubeStandbys(self._context, key, spec, bank_name, world.project, seen_at))
 
     def context_type(self, key: Key, spec: VolumeRestoreSpec) -> Callable[..., TickContext]:
         claim = spec.target.persistent_volume_claim

@@ -4,22 +4,33 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from contextlib import suppress
+from dataclasses import dataclass, replace
 from datetime import datetime
 
 from cinderbank.api.view import VolumeStandby
+from cinderbank.api.volume_restore import VolumeRestoreSpec
 from cinderbank.api.volume_standby import Content, StandbyVolume, VolumeState
+from cinderbank.bank.bank import LOOK_SECONDS, StoredBank
 from cinderbank.bank.catalog.selector import Point, choose
+from cinderbank.bank.data.difference import bytes_to_fetch
+from cinderbank.bank.data.reader import BackupReader
 from cinderbank.controllers.context.clients import Context
 from cinderbank.controllers.error_status import NOT_RECONCILED
+from cinderbank.controllers.runs.standby_protection import (
+    has_newer_data,
+    is_unrelated,
+    only_copy_message,
+    why_protected,
+)
 from cinderbank.controllers.runs.unavailable_bank import ClosedBank
-from cinderbank.errors import SourceGone
-from cinderbank.facts import BackupId, BackupSelector, Chosen, NoneChosen, Selection, VolumeId
+from cinderbank.errors import CinderbankError, Permanent, SourceGone
+from cinderbank.facts import BackupId, BackupSelector, Chosen, NoneChosen, Selection, VolumeId, Warned
 from cinderbank.kube.objects import VOLUME_STANDBY, Key
 from cinderbank.kube.paths import object_path
 from cinderbank.kube.standby_backups import recovery_points, standbys_of
 from cinderbank.ports.bank import BackupDescription
-from cinderbank.restore.standby_state import UNAVAILABLE, Base, Offer, StandbyMode, StandbyUse, source_name
+from cinderbank.restore.standby_state import MODIFIED, UNAVAILABLE, Base, Offer, StandbyMode, StandbyUse, source_name
 from cinderbank.runs.state import Transport
 
 
@@ -33,15 +44,19 @@ def is_same_project(one: str | None, other: str) -> bool:
 class KubeStandbys:
     context: Context
     key: Key
-    mode: StandbyMode
+    spec: VolumeRestoreSpec
     bank_name: str
     project: str
     seen_at: dict[str, datetime]
     """When this restore last saw each `updated_at` of its volume."""
 
+    @property
+    def mode(self) -> StandbyMode:
+        return self.spec.standby or StandbyMode.AUTO
+
     def offers(self, found: BackupDescription) -> Sequence[Offer]:
         return [
-            self._offer(standby, entry)
+            self._checked_offer(standby, entry, found)
             for standby in standbys_of(self.context.api, self.key.namespace, self.bank_name)
             for entry in standby.status.volumes
             if standby.spec.site == found.site
@@ -57,6 +72,21 @@ class KubeStandbys:
         now, last_at = self.context.clock.now(), self.seen_at.get(expected)
         self.seen_at[found] = now
         return math.inf if last_at is None else abs((now - last_at).total_seconds())
+
+    def _checked_offer(self, standby: VolumeStandby, entry: StandbyVolume, found: BackupDescription) -> Offer:
+        """The standby's status may be older than a loss in the bank, so the plan also asks the bank itself."""
+        offer, entries = self._offer(standby, entry), standby.status.volumes
+        if offer.refusal or self.mode is not StandbyMode.AUTO:
+            return offer
+        bank = self.context.open_bank(self.key.namespace, self.bank_name).bank
+        refusal = (
+            why_protected(entry, entries, found.backup_id, found.snapshot_at)
+            or _why_unrelated(entry, found)
+            or _why_irreplaceable(entry, entries, found, bank)
+        )
+        if self.spec.dry_run and not refusal and offer.base and offer.base.backup_id != found.backup_id:
+            return replace(offer, fetch_bytes=_fetch_bytes(found, offer.base, bank))
+        return replace(offer, refusal=refusal)
 
     def _offer(self, standby: VolumeStandby, entry: StandbyVolume) -> Offer:
         lease = entry.lease if entry.lease and entry.lease.uid == self.key.uid else None
@@ -76,8 +106,16 @@ class KubeStandbys:
             is_released=lease is not None and lease.stage == "Released",
             refusal=refusal,
             message=entry.message or standby.condition("Ready").message,
-            warning=_other_run(standby, entry) if is_as_is else "",
+            warnings=tuple(self._as_is_warnings(standby, entry)) if is_as_is else (),
+            skips_verification=lease is not None and lease.skips_verification,
+            busy_until=released.release_by if (released := lease or entry.handover) else None,
         )
+
+    def _as_is_warnings(self, standby: VolumeStandby, entry: StandbyVolume) -> Iterator[Warned]:
+        if message := _other_run(standby, entry):
+            yield Warned("BackupsOfDifferentRuns", message)
+        if self.spec.allow_unverified:
+            yield Warned(MODIFIED, "the volume is taken even if somebody has written to it; check its data")
 
     def _refusals(self, standby: VolumeStandby, entry: StandbyVolume) -> Iterator[str]:
         if entry.handover:
@@ -96,16 +134,59 @@ class KubeStandbys:
             yield f"VolumeRestore {entry.lease.restore} has it; cancel that one to free the volume"
         if self.mode is StandbyMode.AUTO and entry.state is VolumeState.IN_USE:
             yield entry.message
-        if (
-            self.mode is StandbyMode.AS_IS
-            and not entry.snapshot_id
-            and entry.state in (VolumeState.IN_USE, VolumeState.MODIFIED)
-        ):
-            yield unverifiable(entry)
+        if self.mode is StandbyMode.AS_IS and not entry.snapshot_id:
+            if entry.state is VolumeState.IN_USE:
+                yield entry.message
+            if entry.state is VolumeState.MODIFIED and not self.spec.allow_unverified:
+                yield unverifiable(entry)
 
 
 def unverifiable(entry: StandbyVolume) -> str:
-    return f"volume {entry.volume_id} may have been written by somebody else, and cannot be verified without the bank"
+    """Why a restore with AsIs is refused, and how to get the data all the same."""
+    why = f"volume {entry.volume_id} may have been written by somebody else, and cannot be verified without the bank"
+    point, content = entry.recovery_point, entry.content
+    if not entry.snapshot_id and not (point and content and point.backup_id == content.backup_id):
+        return why
+    return (
+        f"{why}. A restart of cinder-volume can look the same. To take it anyway, repeat the restore with"
+        " --set allowUnverified=true"
+    )
+
+
+def _why_unrelated(entry: StandbyVolume, found: BackupDescription) -> str:
+    message = f"it has the data of volume {entry.source_volume_id}, which is unrelated to volume {found.volume_id}"
+    return message if is_unrelated(entry, found) else ""
+
+
+def _why_irreplaceable(
+    entry: StandbyVolume, entries: Sequence[StandbyVolume], found: BackupDescription, bank: StoredBank
+) -> str:
+    """Older data may replace a run only if the bank can still restore that run, or the next one, for every member."""
+    if not has_newer_data(entry, found.snapshot_at):
+        return ""
+    damaged, run = bank.damaged_backups(), entry.target and entry.target.run
+
+    def is_intact(backup_id: BackupId) -> bool:
+        with suppress(Permanent):
+            return (found.site, backup_id) not in damaged and bank.find_chunks(found.site, backup_id).is_whole
+        return False
+
+    for each in entries:
+        copies = [it for it in (each.content, each.recovery_point) if it]
+        if copies and each.target and each.target.run == run and not each.handover:
+            held = max(copies, key=lambda it: it.snapshot_at)
+            as_new = {BackupId(it.backup_id) for it in (held, each.target) if it.snapshot_at >= held.snapshot_at}
+            if not any(map(is_intact, sorted(as_new))):
+                return only_copy_message(each, held)
+    return ""
+
+
+def _fetch_bytes(found: BackupDescription, base: Base, bank: StoredBank) -> int | None:
+    with suppress(CinderbankError):  # the base may have expired
+        store = bank.within(LOOK_SECONDS)
+        new, old = (BackupReader.open(store, found.site, it.backup_id, bank.keys) for it in (found, base))
+        return bytes_to_fetch(new, old)
+    return found.stored_bytes if found.base_id == base.backup_id else None
 
 
 def _base(it: Content) -> Base:
@@ -119,9 +200,10 @@ def _why_blocked(standby: VolumeStandby) -> str:
 
 
 def _other_run(standby: VolumeStandby, entry: StandbyVolume) -> str:
+    """The name of a run is POLICY/TIME, with a suffix for a volume that advances alone."""
     for other in standby.status.volumes:
         own, theirs = entry.recovery_point, other.recovery_point
-        if entry.target and other.target and own and theirs and own.run != theirs.run:
+        if entry.target and other.target and own and theirs and own.run.split("/")[:2] != theirs.run.split("/")[:2]:
             policy = entry.target.run.partition("/")[0]
             if other.target.run == entry.target.run or (
                 other.target.run.startswith(f"{policy}/") and policy not in ("set", "batch")

@@ -46,6 +46,12 @@ class CreateSnapshot:
 
 
 @dataclass(frozen=True, slots=True)
+class ExtendVolume:
+    volume_id: VolumeId
+    size_gib: int
+
+
+@dataclass(frozen=True, slots=True)
 class Tag:
     volume_id: VolumeId
     metadata: Mapping[str, str]
@@ -75,7 +81,7 @@ class DeleteUpdate:
 
 
 Create = CreateVolume | CloneSnapshot | CreateSnapshot
-Action = Create | Tag | CreateUpdate | DeleteVolume | DeleteSnapshot | DeleteUpdate
+Action = Create | ExtendVolume | Tag | CreateUpdate | DeleteVolume | DeleteSnapshot | DeleteUpdate
 Decision = tuple[StandbyVolume, Action | None]
 
 
@@ -84,6 +90,8 @@ def perform(action: Action, seen: Seen, cinder: Cinder, api: KubeApi) -> None:
     match action:
         case Tag():
             cinder.add_metadata(action.volume_id, action.metadata)
+        case ExtendVolume():
+            cinder.extend_volume(action.volume_id, action.size_gib)
         case CreateUpdate():
             with suppress(Conflict):  # the watch has not brought it yet
                 _create_update(action, seen, api)

@@ -14,7 +14,7 @@ from datetime import datetime
 
 from cinderbank.api.view import VolumeRestore, or_empty
 from cinderbank.api.volume_restore import StandbyResult, StandbyUse
-from cinderbank.facts import Warned
+from cinderbank.facts import Warned, size_gib
 from cinderbank.kube.objects import VOLUME_RESTORE, VOLUME_STANDBY, Key, Name, Raw
 from cinderbank.restore.standby_state import StandbyMode, StandbyStage
 from cinderbank.runs.wait_limits import QUEUES
@@ -45,6 +45,9 @@ class Borrower:
     """Only at the stage Written, and if the volume is untouched."""
     stamp: str
     foreign_bytes: int
+    size_gib: int
+    """The size that the volume must have."""
+    allows_unverified: bool
     is_gone: bool = False
 
     @property
@@ -131,4 +134,6 @@ def _read(key: Key, raw: Raw) -> tuple[str, Borrower] | None:
         updated_at=use.updated_at if use.is_untouched and use.stage is StandbyStage.WRITTEN else "",
         stamp=result.stamp if use.is_untouched else "",  # without RBD's exclusive lock it may cover a foreign write
         foreign_bytes=result.foreign_bytes,
+        size_gib=status.target_gib or restore.spec.target.size_gib or size_gib(status.size_bytes or 0),
+        allows_unverified=bool(restore.spec.allow_unverified),
     )

@@ -29,19 +29,23 @@ _HEARTBEAT = timedelta(minutes=2)
 def without_leavers(entries: Sequence[StandbyVolume], seen: Seen) -> Iterator[StandbyVolume]:
     """An entry stays until its volume is deleted, or has no owner any more."""
     for each in entries:
-        if each.lease or not seen.is_leaving(each):
+        if each.lease or (each.handover and each.handover.release_by) or not seen.is_leaving(each):
             yield each
         elif each.volume_id and seen.spec.deletion_policy == "Delete":
             yield without_volume(each, deletes=True)
+        elif seen.is_at_recovery_point(each):
+            yield changed(each, snapshot_id=None)
         elif each.volume_id or each.obsolete_volume_ids:
-            # A volume in the middle of an update keeps its snapshot, which has the only consistent state.
-            yield changed(each, snapshot_id=None) if seen.is_at_recovery_point(each) else each
+            # In the middle of an update only the snapshot has a consistent state, so it stays with its volume.
+            kept = {it.volume_id for it in seen.snapshots if it.id == each.snapshot_id}
+            yield changed(each, obsolete_volume_ids=tuple(it for it in each.obsolete_volume_ids if it not in kept))
 
 
 def garbage(entries: Sequence[StandbyVolume], seen: Seen) -> tuple[list[VolumeFacts], list[SnapshotFacts]]:
     """A volume with a token is deleted only if an entry says so: it may be a user's copy, or have lost its entry."""
     used = {each.handover.volume_id if each.handover else each.volume_id: each for each in entries}
     obsolete = {volume_id for each in entries for volume_id in each.obsolete_volume_ids}
+    preserved = {each.snapshot_id for each in entries}
     awaited = {seen.cloud_name(each) for each in entries if not seen.is_leaving(each) and _may_create(each, seen)}
     volumes = [
         each
@@ -52,10 +56,10 @@ def garbage(entries: Sequence[StandbyVolume], seen: Seen) -> tuple[list[VolumeFa
     snapshots = [
         each
         for each in seen.snapshots
+        if each.id not in preserved
         if each.volume_id in obsolete
         or (
             (entry := used.get(each.volume_id))
-            and each.id != entry.snapshot_id
             and each.name not in awaited
             and not (entry.lease and entry.lease.stage == "Writing")
         )

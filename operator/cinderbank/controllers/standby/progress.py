@@ -8,14 +8,16 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 
+from cinderbank import lineage
 from cinderbank.api.recovery_point import MAX_NAME, shown_tags, shown_text
 from cinderbank.api.volume_standby import Content, Handover, Lease, SourceProperties, StandbyBackup, StandbyVolume
 from cinderbank.controllers.standby.borrowers import Borrower
-from cinderbank.controllers.standby.runs import run_name
-from cinderbank.controllers.standby.state import Seen, changed, failed, is_same, without_volume
+from cinderbank.controllers.standby.holds import with_holds
+from cinderbank.controllers.standby.state import Seen, changed, failed, has_verified_snapshot, is_same, without_volume
 from cinderbank.controllers.standby.survey import Survey
 from cinderbank.facts import ENCRYPTION_TAG, VolumeFacts
 from cinderbank.ports.bank import BackupDescription
+from cinderbank.restore.standby.observe import LONGEST_GAP_SECONDS
 from cinderbank.restore.standby_state import NEEDS_TRANSPORT, StandbyMode, StandbyStage
 from cinderbank.runs.intents import RESTORE_TAG
 from cinderbank.runs.rules import USELESS_SNAPSHOT
@@ -29,13 +31,17 @@ def with_facts(entry: StandbyVolume, seen: Seen) -> StandbyVolume:
     """The entry with the state of its volume, its snapshot and its restores."""
     entry = changed(entry, obsolete_volume_ids=tuple(each for each in entry.obsolete_volume_ids if each in seen.owned))
     entry = changed(entry, busy_since=seen.unfinished(entry) and (entry.busy_since or seen.now.replace(microsecond=0)))
-    if entry.handover is not None:
-        return entry if entry.handover.volume_id in seen.volumes else without_volume(entry)
+    if (handover := entry.handover) is not None:
+        is_deleting = any("error" not in each.status for each in seen.snapshots_of(handover.volume_id))
+        if handover.release_by and not (is_deleting and seen.now < handover.release_by):
+            entry = changed(entry, handover=changed(handover, release_by=None))
+        return entry if handover.volume_id in seen.volumes else without_volume(entry)
     found, volume, lease = seen.volumes.get(entry.volume_id or ""), seen.volume(entry), entry.lease
     if found is not None and volume is None and RESTORE_TAG in found.metadata:
         name, is_as_is = (lease.restore, lease.mode == StandbyMode.AS_IS) if lease else ("", False)
-        handover = Handover(restore=name, volume_id=found.id, asIs=is_as_is)
-        return changed(without_volume(entry), handover=handover, recovery_point=entry.recovery_point, failure=None)
+        release_by = lease.release_by if lease else None
+        handover = Handover(restore=name, volume_id=found.id, asIs=is_as_is, releaseTime=release_by)
+        return changed(without_volume(entry), handover=handover, recovery_point=entry.content, failure=None)
     entry = _with_update(_with_lease(entry, lease, seen) if lease else entry, seen)
     if volume is None or entry.volume_id is None:
         # The holder of a lease may have moved the volume into the project of the nodes.
@@ -43,7 +49,22 @@ def with_facts(entry: StandbyVolume, seen: Seen) -> StandbyVolume:
     snapshot = next((each for each in seen.snapshots if each.id == entry.snapshot_id), None)
     if snapshot.status in USELESS_SNAPSHOT if snapshot else not entry.lease:
         entry = changed(entry, snapshot_id=None)
-    return with_volume(entry, volume)
+    return with_volume(_with_extension(entry, volume, seen), volume)
+
+
+def _with_extension(entry: StandbyVolume, volume: VolumeFacts, seen: Seen) -> StandbyVolume:
+    """An extension changes Cinder's record. The volume stays verified if the operator was watching it meanwhile."""
+    extension, content = entry.extension, entry.content
+    if extension is None:
+        return entry
+    gap_seconds = abs((seen.now - extension.seen_at).total_seconds())
+    if content is None or gap_seconds > LONGEST_GAP_SECONDS:
+        return changed(entry, extension=None)
+    if volume.status == "extending" and gap_seconds > LONGEST_GAP_SECONDS / 2 and not seen.overdue(entry):
+        return changed(entry, extension=changed(extension, seen_at=seen.now.replace(microsecond=0)))
+    if seen.is_idle(entry) and volume.size_gib >= extension.size_gib:
+        return changed(entry, extension=None, content=changed(content, updated_at=volume.updated_at))
+    return entry if volume.status == "extending" or seen.is_verified(entry) else changed(entry, extension=None)
 
 
 def with_volume(entry: StandbyVolume, volume: VolumeFacts) -> StandbyVolume:
@@ -121,25 +142,44 @@ def frozen(entries: Sequence[StandbyVolume], seen: Seen) -> set[str]:
 
 
 def with_recovery_points(entries: Sequence[StandbyVolume], seen: Seen) -> list[StandbyVolume]:
-    """Makes the content the recovery point wherever that keeps a run consistent."""
-    staying, moving = frozen(entries, seen), set[str]()
-    for run in by_run(each for each in entries if each.source not in staying and not each.handover):
-        # A volume that cannot be created must not stop the others.
-        members = [each for each in run if each.volume_id or not each.failure]
-        taken = [each for each in members if is_written_for_handover(each) and seen.is_verified(each)]
-        others = [each for each in members if each.recovery_point and each not in taken]
-        if all(seen.is_verified(each) and is_same(each.content, each.target) for each in members):
-            moving |= {each.source for each in members}
-        elif not others or (seen.is_survey_new and not any(_is_advancing(each, seen) for each in others)):
-            moving |= {each.source for each in taken}  # the bank can still bring the others to the same run
-    return [
-        changed(each, recovery_point=each.content, snapshot_id=None)
-        if each.source in moving and not is_same(each.content, each.recovery_point)
-        else changed(each, recovery_point=each.content)
-        if seen.is_at_recovery_point(each)
-        else each
-        for each in entries
-    ]
+    """Makes the content the recovery point once a whole run has its target. A volume that is being handed over keeps
+    its recovery point, and so its snapshot, until the restore has taken it."""
+    moving = {it.source for run in _open_runs(entries, seen) if _has_target(run, seen) for it in run}
+    moving -= {it.source for run in by_run(entries) if any(map(is_written_for_handover, run)) for it in run}
+
+    def moved(entry: StandbyVolume) -> StandbyVolume:
+        if seen.is_at_recovery_point(entry) and has_verified_snapshot(entry):
+            return changed(entry, recovery_point=entry.content)
+        if seen.is_at_recovery_point(entry) or entry.source in moving:
+            return changed(entry, recovery_point=entry.content, snapshot_id=None)
+        return entry
+
+    return [*map(moved, entries)]
+
+
+def releasable(entries: Sequence[StandbyVolume], seen: Seen) -> set[str]:
+    """The sources whose written volume can be handed over without leaving the rest of its run behind."""
+    found = {each.source for each in entries if is_same(each.content, each.recovery_point)}
+    for run in _open_runs(entries, seen):
+        written = {each.source for each in run if is_written_for_handover(each) and seen.is_verified(each)}
+        others = [each for each in run if each.recovery_point and each.source not in written]
+        # While the bank can be read, it can still bring the others to the same run.
+        can_follow = written and seen.is_survey_new and not any(_is_advancing(each, seen) for each in others)
+        if not others or can_follow or _has_target(run, seen):
+            found |= written
+    return found
+
+
+def _open_runs(entries: Sequence[StandbyVolume], seen: Seen) -> list[list[StandbyVolume]]:
+    """The runs that may advance. A volume that cannot be created must not stop the others."""
+    staying = frozen(entries, seen)
+    return by_run(
+        it for it in entries if it.source not in staying and not it.handover if it.volume_id or not it.failure
+    )
+
+
+def _has_target(run: Sequence[StandbyVolume], seen: Seen) -> bool:
+    return all(seen.is_verified(each) and is_same(each.content, each.target) for each in run)
 
 
 def _is_advancing(entry: StandbyVolume, seen: Seen) -> bool:
@@ -152,29 +192,41 @@ def is_written_for_handover(entry: StandbyVolume) -> bool:
     return entry.lease is not None and entry.lease.stage != "Writing"
 
 
-def with_targets(entries: Sequence[StandbyVolume], seen: Seen, survey: Survey) -> list[StandbyVolume]:
+def with_targets(
+    entries: Sequence[StandbyVolume], seen: Seen, survey: Survey, *, starts_round: bool
+) -> list[StandbyVolume]:
     """Adds the new sources. A run gets a new target only between updates, so that frequent backups cannot starve it."""
     known = {
         each.source: each
-        for each in entries
+        for each in with_holds(entries, survey, seen.spec.accepted_volume_ids)
         if each.volume_id or each.handover or each.obsolete_volume_ids or each.source in survey.newest
     }
-    for source, backup in survey.newest.items():
-        names = {"source_volume_id": backup.volume_id, "name": shown_text(backup.volume_name, MAX_NAME)}
-        known[source] = changed(
-            known.get(source) or StandbyVolume(source=source), properties=_properties(backup), **names
-        )
+    for source, newest in survey.newest.items():
+        entry = known.get(source) or StandbyVolume(source=source)
+        known[source] = entry if entry.hold else _with_source(entry, survey.targets.get(source, newest))
     busy = frozen(entries, seen) | {each.source for each in entries if each.update or each.lease}
-    waiting = {run_name(backup) for source, backup in survey.targets.items() if source in busy}
+    waiting = {run for source, run in survey.runs.items() if source in busy}
     for source, backup in survey.targets.items():
         entry, taken_at = known[source], backup.snapshot_at.replace(microsecond=0)
-        point = entry.recovery_point
-        # If the bank has lost its newest backups, the standby may have the only copy of their data.
-        is_ahead = point is not None and point.snapshot_at > taken_at
-        target = StandbyBackup(backup_id=backup.backup_id, snapshotTime=taken_at, run=run_name(backup))
-        if target.run not in waiting and not is_ahead and target != entry.target:
+        target = StandbyBackup(backup_id=backup.backup_id, snapshotTime=taken_at, run=survey.runs[source])
+        if (
+            target.run not in waiting
+            and (starts_round or not entry.target)
+            and not entry.hold
+            and target != entry.target
+        ):
             known[source] = changed(entry, target=target, failure=None if entry.volume_id else entry.failure)
     return sorted(known.values(), key=lambda each: each.source)
+
+
+def _with_source(entry: StandbyVolume, backup: BackupDescription) -> StandbyVolume:
+    return changed(
+        entry,
+        source_volume_id=backup.volume_id,
+        origin_id=lineage.origin_of(backup.volume_id, backup.volume_metadata),
+        name=shown_text(backup.volume_name, MAX_NAME),
+        properties=_properties(backup),
+    )
 
 
 def _properties(backup: BackupDescription) -> SourceProperties:

@@ -14,7 +14,8 @@ from cinderbank.controllers.context.clouds import Cloud
 from cinderbank.controllers.context.orphans import PATIENCE
 from cinderbank.controllers.runs.standbys import is_same_project
 from cinderbank.controllers.standby import cleanup, progress, rules, status
-from cinderbank.controllers.standby.actions import Action, CloneSnapshot, Create, CreateSnapshot, perform
+from cinderbank.controllers.standby.actions import Action, CloneSnapshot, Create, CreateSnapshot, ExtendVolume, perform
+from cinderbank.controllers.standby.batching import round_seconds, write_delay_seconds
 from cinderbank.controllers.standby.borrowers import Borrowers
 from cinderbank.controllers.standby.placement import with_placements
 from cinderbank.controllers.standby.state import Seen, changed, failed, is_same, tag_of
@@ -35,7 +36,7 @@ from cinderbank.kube.client import is_torn_down
 from cinderbank.kube.objects import Key, Raw
 from cinderbank.kube.status_writer import add_finalizer, remove_finalizer
 from cinderbank.model import FINALIZER, parse_duration
-from cinderbank.restore.standby_state import StandbyMode
+from cinderbank.restore.standby_state import MODIFIED, StandbyMode
 from cinderbank.runs.conditions import blocked
 from cinderbank.runs.intents import SETTLE_SECONDS, STANDBY_TAG
 from cinderbank.runs.reconcile import AFTER_EFFECT_SECONDS
@@ -60,9 +61,15 @@ class _Cache:
     survey: Survey | None = None
     bank_error: CinderbankError | None = None
     surveyed_at: datetime | None = None
+    surveyed_for: set[Key] = field(default_factory=set)
+    """The restores that were waiting for a free volume during the last survey."""
     sent_at: dict[str, datetime] = field(default_factory=dict)
     """The actions that were sent, and have not taken effect yet."""
     unanswered_at: datetime | None = None
+    round_at: datetime | None = None
+    """When a volume last got another target."""
+    unwritten_since: datetime | None = None
+    """Since when progress has been waiting for a status write."""
 
 
 class StandbyReconciler:
@@ -139,14 +146,16 @@ class StandbyReconciler:
             entries = [changed(each, failure=None) for each in entries]
         seen = self._with_survey(entries, seen, cache)
         entries = progress.with_recovery_points(entries, seen)
-        if seen.survey is not None:
-            entries = progress.with_targets(entries, seen, seen.survey)
+        entries = _with_targets(entries, seen, cache)
         entries = [*cleanup.without_leavers(entries, seen)]
-        seen, frozen = with_placements(entries, seen, self._context, cloud), progress.frozen(entries, seen)
-        decisions = [rules.decide(each, seen, is_frozen=each.source in frozen) for each in entries]
-        entries = [each for each, _ in decisions]
-        raw = self._publish(raw, entries, seen, cache, cloud)
-        actions = [(at, action) for at, (_, action) in enumerate(decisions) if action]
+        seen = with_placements(entries, seen, self._context, cloud)
+        decisions = rules.decide(entries, seen)
+        decided = [status.with_state(each, seen) for each, _ in decisions]
+        if delay_seconds := _seconds_until_write(raw, before, decided, seen, cache):
+            entries = [*before.volumes]
+        else:
+            entries, raw = decided, self._publish(raw, decided, seen, cache, cloud)
+        actions = [(at, action) for at, (_, action) in enumerate(decisions) if action and decided[at] == entries[at]]
         actions.sort(key=lambda each: seen.taker(entries[each[0]]) is None)
         actions += [(-1, each) for each in cleanup.chores(entries, seen)]
         has_acted, after = self._perform(actions, entries, seen, cache, cloud)
@@ -156,10 +165,10 @@ class StandbyReconciler:
         is_busy = bool(actions) or any(cleanup.garbage(after, seen)) or is_unsettled
         if seen.is_deleting and not (after or is_busy):
             return self._release(raw)
-        if has_acted or tuple(status.with_state(each, seen) for each in after) != before.volumes:
+        if has_acted or tuple(after) != before.volumes:
             cache.changed_at = seen.now
             return AFTER_EFFECT_SECONDS
-        return _next_seconds(after, seen, cache, is_busy=is_busy)
+        return min(_next_seconds(after, seen, cache, is_busy=is_busy), delay_seconds or _IDLE_SECONDS)
 
     def _cache(self, seen: Seen) -> _Cache:
         """Another selector, address or key may show other backups."""
@@ -167,10 +176,12 @@ class StandbyReconciler:
         cache = self._caches.setdefault(seen.key, _Cache(version, seen.now))
         if cache.version != version:
             cache.version, cache.surveyor, cache.survey, cache.surveyed_at = version, Surveyor(), None, None
+            cache.surveyed_for.clear()
         return cache
 
     def _with_survey(self, entries: Sequence[StandbyVolume], seen: Seen, cache: _Cache) -> Seen:
-        """A bank that does not answer must not delay a handover, unless that depends on it."""
+        """A bank that does not answer must not delay a handover, unless that depends on it. A restore from the bank gets its
+        lease only after a new survey, which shows whether the volume has become the only copy."""
         if seen.is_deleting and not any(each.lease for each in entries):
             return seen
         takers = {each.mode for each in map(seen.taker, entries) if each}
@@ -179,7 +190,10 @@ class StandbyReconciler:
         )
         seconds = _LEAST_INTERVAL_SECONDS if is_asked else _interval_seconds(seen, cache)
         is_due = cache.surveyed_at is None or _age_seconds(cache.surveyed_at, seen) >= seconds
-        if (
+        waiting = {
+            it.key for each in entries if not each.lease and (it := seen.taker(each)) and it.mode is StandbyMode.AUTO
+        }
+        if waiting <= cache.surveyed_for and (
             not is_due
             or StandbyMode.AS_IS in takers
             or (takers and not is_asked and _age_seconds(cache.changed_at, seen) < seconds)
@@ -192,7 +206,7 @@ class StandbyReconciler:
         except CinderbankError as error:
             self._context.metrics.error(error.reason)
             cache.survey, cache.bank_error = None, error
-        cache.surveyed_at = self._context.clock.now()
+        cache.surveyed_at, cache.surveyed_for = self._context.clock.now(), waiting
         return replace(seen, survey=cache.survey, is_survey_new=cache.survey is not None)
 
     def _perform(
@@ -238,6 +252,7 @@ class StandbyReconciler:
             volumes=tuple(entries),
         )
         raw = self._write(raw, found, status.conditions(entries, seen, cache.bank_error, left))
+        cache.unwritten_since = None
         same = {each.source for each in entries if each == before.get(each.source)}
         for each in seen.borrowers:
             if each.wants_lease and each.source not in same:
@@ -253,17 +268,42 @@ class StandbyReconciler:
                 message = (
                     f"{it.foreign_bytes} bytes of volume {old.volume_id} differed from the backup, and were repaired"
                 )
-                self._context.events.say(raw, status.MODIFIED, message, warning=True)
+                self._context.events.say(raw, MODIFIED, message, warning=True)
         return raw
 
     def _write(self, raw: Raw, found: VolumeStandbyStatus, conditions: Sequence[Condition]) -> Raw:
         context, (is_ready, _, is_stalled, *_) = self._context, conditions
         if VolumeStandby(raw).condition("Ready").reason != is_ready.reason:
-            is_warning = is_stalled.status == "True" or is_ready.reason == status.MODIFIED
+            is_warning = is_stalled.status == "True" or is_ready.reason == MODIFIED
             context.events.say(raw, is_ready.reason, is_ready.message, warning=is_warning)
         generation = raw["metadata"].get("generation", 0)
         found = changed(found, observed_generation=generation, conditions=merged(raw, conditions, context.clock.now()))
         return context.writer.write_if_worth_it(raw, found.dump()) or raw
+
+
+def _with_targets(entries: list[StandbyVolume], seen: Seen, cache: _Cache) -> list[StandbyVolume]:
+    if seen.survey is None:
+        return entries
+    is_due = cache.round_at is None or _age_seconds(cache.round_at, seen) >= round_seconds(entries)
+    after = progress.with_targets(entries, seen, seen.survey, starts_round=is_due or any(map(seen.taker, entries)))
+    if sum(map(seen.has_next_target, after)) < sum(map(seen.has_next_target, entries)):
+        cache.round_at = seen.now
+    return after
+
+
+def _seconds_until_write(
+    raw: Raw, before: VolumeStandbyStatus, entries: Sequence[StandbyVolume], seen: Seen, cache: _Cache
+) -> float:
+    """Returns 0 if the status has to be written now, as when Ready changes or the standby stops being Synced."""
+    seconds = write_delay_seconds(before.volumes, entries, seen)
+    if not seconds or before.observed_generation != raw["metadata"].get("generation"):
+        return 0.0
+    is_ready, *_ = status.conditions(entries, seen, cache.bank_error, ())
+    if is_ready.reason != VolumeStandby(raw).condition("Ready").reason or VolumeStandby(raw).holds("Synced"):
+        return 0.0
+    cache.unwritten_since = cache.unwritten_since or seen.now
+    seconds -= _age_seconds(cache.unwritten_since, seen)
+    return seconds if seconds > 0.1 else 0.0
 
 
 def _after_error(entry: StandbyVolume, action: Action, error: CinderbankError, seen: Seen) -> StandbyVolume:
@@ -271,7 +311,7 @@ def _after_error(entry: StandbyVolume, action: Action, error: CinderbankError, s
     is_refused = isinstance(error, Permanent) or (
         isinstance(error, OverQuota) and not isinstance(action, CloneSnapshot)
     )
-    if isinstance(action, Create) and is_refused:
+    if isinstance(action, Create | ExtendVolume) and is_refused:
         is_unsupported = isinstance(action, CreateSnapshot) and isinstance(error, Unsupported | InvalidSpec | Forbidden)
         return rules.after_failure(entry, seen, "SnapshotFailed" if is_unsupported else error.reason, error.message)
     return failed(entry, error.reason, error.message, seen.now, SETTLE_SECONDS)
@@ -291,6 +331,6 @@ def _next_seconds(entries: Sequence[StandbyVolume], seen: Seen, cache: _Cache, *
     waits = [_IDLE_SECONDS, _interval_seconds(seen, cache) - _age_seconds(cache.surveyed_at or seen.now, seen)]
     waits += [(each.failure.retry_at - seen.now).total_seconds() for each in entries if each.failure]
     statuses = {*(each.status for each in seen.owned.values()), *(each.status for each in seen.snapshots)}
-    if is_busy or "creating" in statuses or any(map(progress.is_written_for_handover, entries)):
+    if is_busy or statuses & {"creating", "extending"} or any(map(progress.is_written_for_handover, entries)):
         waits.append(poll_seconds(2 * _age_seconds(cache.changed_at, seen)))
     return max(min(each for each in waits if each > 0), 0.25)

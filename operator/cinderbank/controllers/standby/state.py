@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Mapping, Sequence
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from functools import cached_property
@@ -11,8 +12,7 @@ from typing import Any, TypeVar
 
 from cinderbank.api.volume_standby import Failure, Refusal, StandbyBackup, StandbyVolume, VolumeStandbySpec
 from cinderbank.controllers.standby.borrowers import Borrower
-from cinderbank.controllers.standby.runs import selects
-from cinderbank.controllers.standby.survey import Survey
+from cinderbank.controllers.standby.survey import Survey, selects
 from cinderbank.errors import CinderbankError
 from cinderbank.facts import SnapshotFacts, VolumeFacts, Warned
 from cinderbank.kube.objects import Key
@@ -29,12 +29,15 @@ HEARTBEAT_TAG = f"{STANDBY_TAG}-heartbeat"
 """When the owner was last alive. The bank cannot tell that, because it may be read-only."""
 RETAINED_TAG = f"{STANDBY_TAG}-retained"
 """Cinder's `updated_at` when the owner let go of the volume. If it has changed since, the volume may be in use."""
+DATA_TIME_TAG = f"{STANDBY_TAG}-data-time"
+"""Snapshot time of the last backup that a restore was allowed to write. It outlives the VolumeStandby."""
 NAME_PREFIX = "cinderbank-standby-"
 CINDER_PATIENCE = timedelta(minutes=10)
 """How long a handover waits for a snapshot, and when the status reports an unfinished request."""
 _RETRY = BackoffCurve(15, 3600)
 
 _M = TypeVar("_M", bound=ApiModel)
+_T = TypeVar("_T")
 
 
 def changed(model: _M, **changes: Any) -> _M:
@@ -49,8 +52,19 @@ def is_same(one: StandbyBackup | None, other: StandbyBackup | None) -> bool:
     return one is not None and other is not None and one.backup_id == other.backup_id
 
 
+def has_verified_snapshot(entry: StandbyVolume) -> bool:
+    return bool(entry.snapshot_id and entry.recovery_point and entry.recovery_point.updated_at)
+
+
 def tag_of(key: Key) -> str:
     return f"{key.namespace}/{key.name}"[:255]
+
+
+def _grouped(items: Iterable[_T], key: Callable[[_T], str]) -> Mapping[str, list[_T]]:
+    groups = defaultdict(list)
+    for each in items:
+        groups[key(each)].append(each)
+    return groups
 
 
 @dataclass(frozen=True)
@@ -79,23 +93,35 @@ class Seen:
     def updates(self) -> Mapping[str, Borrower]:
         return {each.key.name: each for each in self.borrowers if each.owner_uid == self.key.uid and not each.is_gone}
 
+    @cached_property
+    def _snapshots_by_volume(self) -> Mapping[str, list[SnapshotFacts]]:
+        return _grouped(self.snapshots, lambda each: each.volume_id)
+
+    @cached_property
+    def _borrowers_by_source(self) -> Mapping[str, list[Borrower]]:
+        return _grouped(self.borrowers, lambda each: each.source)
+
+    @cached_property
+    def _new_volumes(self) -> list[VolumeFacts]:
+        return [each for each in self.owned.values() if TOKEN_TAG not in each.metadata]
+
     def volume(self, entry: StandbyVolume) -> VolumeFacts | None:
         return self.owned.get(entry.volume_id or "")
 
     def snapshots_of(self, volume_id: str | None) -> list[SnapshotFacts]:
-        return [each for each in self.snapshots if each.volume_id == volume_id]
+        return self._snapshots_by_volume.get(volume_id or "", [])
 
     def made_for(self, entry: StandbyVolume) -> VolumeFacts | None:
         """The volume that was requested for this entry, and is not recorded in it yet."""
         name = self.cloud_name(entry)
-        return next(
-            (each for each in self.owned.values() if each.name == name and TOKEN_TAG not in each.metadata), None
-        )
+        return next((each for each in self._new_volumes if each.name == name), None)
 
     def unfinished(self, entry: StandbyVolume) -> Warned | None:
         """What Cinder is working on for this entry, with the reason to report if that lasts."""
         if (made := self.made_for(entry)) and made.status in BEING_MADE:
             return Warned("VolumeTimeout", f"volume {made.id} is {made.status}")
+        if (volume := self.volume(entry)) and volume.status == "extending":
+            return Warned("VolumeTimeout", f"volume {volume.id} is {volume.status}")
         busy = (each for each in self.snapshots_of(entry.volume_id) if each.status in ("creating", "deleting"))
         return next((Warned("SnapshotTimeout", f"snapshot {each.id} is {each.status}") for each in busy), None)
 
@@ -107,22 +133,27 @@ class Seen:
         return Warned(found.reason, f"{found.message} (since {kubernetes_time(since)}); {remedy}")
 
     def holder(self, entry: StandbyVolume) -> Borrower | None:
-        return next((each for each in self.borrowers if entry.lease and each.key.uid == entry.lease.uid), None)
+        lease = entry.lease
+        return next((each for each in self.borrowers if each.key.uid == lease.uid), None) if lease else None
 
     def taker(self, entry: StandbyVolume) -> Borrower | None:
         """The first restore that wants to keep the volume."""
         refused = entry.refusal and entry.refusal.uid
-        wanting = (each for each in self.borrowers if each.source == entry.source and each.wants_lease)
+        wanting = (each for each in self._borrowers_by_source.get(entry.source, ()) if each.wants_lease)
         return next((each for each in wanting if each.mode is not StandbyMode.UPDATE and each.key.uid != refused), None)
 
     def is_leaving(self, entry: StandbyVolume) -> bool:
         names = entry.source, entry.source_volume_id, entry.name
         return self.is_deleting or not selects(self.spec.selector, self.key.namespace, *names)
 
+    def is_idle(self, entry: StandbyVolume) -> bool:
+        volume = self.volume(entry)
+        return volume is not None and volume.status == "available" and not volume.attachment_ids
+
     def is_verified(self, entry: StandbyVolume) -> bool:
         """True if Cinder's record proves that the volume has `entry.content`."""
         volume, content, lease = self.volume(entry), entry.content, entry.lease
-        if volume is None or content is None or volume.status != "available" or volume.attachment_ids:
+        if volume is None or content is None or not self.is_idle(entry):
             return False
         is_changing = lease is not None and lease.stage == "Writing" and lease.backup_id != content.backup_id
         return not is_changing and bool(content.updated_at) and content.updated_at == volume.updated_at
@@ -132,7 +163,13 @@ class Seen:
 
     def can_fail_over(self, entry: StandbyVolume) -> bool:
         """True if the recovery point can be handed over without the bank."""
-        return entry.recovery_point is not None and (entry.snapshot_id is not None or self.is_at_recovery_point(entry))
+        is_extending = entry.extension is not None and is_same(entry.content, entry.recovery_point)
+        return has_verified_snapshot(entry) or is_extending or self.is_at_recovery_point(entry)
+
+    def has_next_target(self, entry: StandbyVolume) -> bool:
+        """True if the bank has a backup that the volume will get in a later update."""
+        backup = self.survey.targets.get(entry.source) if self.survey and not (entry.hold or entry.handover) else None
+        return backup is not None and entry.target is not None and backup.backup_id != entry.target.backup_id
 
     def is_due(self, entry: StandbyVolume) -> bool:
         """True if the volume may be created or updated now."""
@@ -164,7 +201,7 @@ def failed(entry: StandbyVolume, reason: str, message: str, now: datetime, secon
 
 
 def without_volume(entry: StandbyVolume, *, deletes: bool = False) -> StandbyVolume:
-    kept = ("source", "source_volume_id", "name", "properties", "target", "failure", "failures", "refusal")
+    kept = ("source", "source_volume_id", "origin_id", "name", "properties", "target", "failure", "failures", "refusal")
     obsolete = (*entry.obsolete_volume_ids, *([entry.volume_id] if deletes and entry.volume_id else []))
     values = {name: getattr(entry, name) for name in kept}
     return StandbyVolume(**values, sequence=entry.sequence + 1, obsoleteVolumeIDs=obsolete[-64:])

@@ -7,16 +7,15 @@ from datetime import datetime
 
 from cinderbank.api.volume_standby import StandbySelector, StandbyVolume, VolumeState
 from cinderbank.controllers.standby.progress import is_written_for_handover
-from cinderbank.controllers.standby.runs import selects
 from cinderbank.controllers.standby.state import Seen, changed, is_same
+from cinderbank.controllers.standby.survey import selects
 from cinderbank.errors import CinderbankError, format_names
 from cinderbank.facts import Condition
 from cinderbank.model import clipped, kubernetes_time, parse_duration
-from cinderbank.restore.standby_state import StandbyMode
+from cinderbank.restore.standby_state import MODIFIED, StandbyMode
 from cinderbank.runs.conditions import blocked, ready, reconciling, stalled
 from cinderbank.runs.transport.device import ATTACHED
 
-MODIFIED = "StandbyModified"
 _STALLED = (VolumeState.USED_UP, VolumeState.FAILED, VolumeState.IN_USE)
 _PASSING = ("Conflict", "KubernetesUnavailable", "OutcomeUnknown", "Unavailable")
 _State = tuple[VolumeState, str, str]
@@ -29,7 +28,7 @@ def _state(entry: StandbyVolume, seen: Seen) -> _State:
         return (
             VolumeState.USED_UP,
             "UsedUp",
-            f"{taken}. For a new standby volume, delete that one or recreate this object",
+            f"{taken}, which an application may be using. For a new standby volume, recreate this VolumeStandby",
         )
     if seen.taker(entry) or (entry.lease and entry.lease.mode != StandbyMode.UPDATE):
         return VolumeState.HANDING_OVER, "HandingOver", _handover(entry, seen)
@@ -46,7 +45,15 @@ def _state(entry: StandbyVolume, seen: Seen) -> _State:
         return VolumeState.MODIFIED, MODIFIED, _modified(entry)
     if entry.target and not (is_same(entry.recovery_point, entry.target) and seen.can_fail_over(entry)):
         return VolumeState.UPDATING, "Updating", f"its run is being updated to backup {entry.target.backup_id}"
-    return VolumeState.CURRENT, "", ""
+    if seen.has_next_target(entry):
+        return VolumeState.UPDATING, "Updating", "a newer backup is waiting for the next round of updates"
+    return VolumeState.CURRENT, "", _held_back([entry], seen)
+
+
+def _held_back(entries: Sequence[StandbyVolume], seen: Seen) -> str:
+    """Names the volumes that the newer runs in the bank lack. Empty if no run is skipped."""
+    held_back = seen.survey.held_back if seen.survey else {}
+    return "; ".join([*dict.fromkeys(held_back[it.source] for it in entries if it.source in held_back)][:3])
 
 
 def _modified(entry: StandbyVolume) -> str:
@@ -73,7 +80,12 @@ def _problems(entry: StandbyVolume, seen: Seen) -> Iterator[_State]:
             "StandbyInUse",
             f"volume {volume.id} is {volume.status}; detach it, and it is repaired",
         )
-    if volume and volume.status != "available":
+    if seen.survey and entry.source not in seen.survey.newest:
+        message = "the bank has no backup of it any more; if that is intended, add it to spec.selector.exclude"
+        yield VolumeState.FAILED, "BackupNotFound", message
+    if entry.hold:
+        yield VolumeState.FAILED, entry.hold.reason, entry.hold.message
+    if volume and volume.status not in ("available", "extending"):
         message = f"volume {volume.id} is {volume.status}; if that lasts, delete it, and a new one is filled"
         yield VolumeState.FAILED, "VolumeFailed", message
     if failure := seen.overdue(entry) or (update and update.problem) or entry.failure:
@@ -82,12 +94,10 @@ def _problems(entry: StandbyVolume, seen: Seen) -> Iterator[_State]:
             failure.reason,
             failure.message,
         )
-    if seen.survey and entry.source not in seen.survey.newest:
-        message = "the bank has no backup of it any more; if that is intended, add it to spec.selector.exclude"
-        yield VolumeState.FAILED, "BackupNotFound", message
     if entry.target is None:
-        yield VolumeState.FILLING, "NoCommonRun", "waiting for a run that has a backup of every volume of its set"
-    if volume and entry.content and not seen.is_verified(entry):
+        message = _held_back([entry], seen) or "waiting for a run that has a backup of every volume of its set"
+        yield VolumeState.FILLING, "NoCommonRun", message
+    if volume and entry.content and not entry.extension and not seen.is_verified(entry):
         yield VolumeState.MODIFIED, MODIFIED, _modified(entry)
 
 
@@ -106,14 +116,15 @@ def conditions(
     """`left` names what has yet to be deleted."""
     found = next(_obstacles(entries, seen, bank_error, left), None)
     behind = [each.source for each in entries if each.state is not VolumeState.CURRENT]
+    note = f"; {held_back}" if (held_back := _held_back(entries, seen)) else ""
     if found:
         synced = Condition("Synced", "False", found[0].reason, found[0].message)
     elif behind or left:
         synced = Condition("Synced", "False", "Updating", f"in progress: {format_names([*behind, *left])}")
     else:
-        synced = Condition("Synced", "True", "Synced", "every volume has the newest complete run")
+        synced = Condition("Synced", "True", "Synced", f"every volume has the newest complete run{note}")
     clean = ("False", "CleaningUp", f"remaining: {format_names(left)}") if left else ("True", "CleanedUp", "")
-    kstatus = found or ready("StandbyReady", f"{len(entries)} of {len(entries)} volumes are ready for a failover")
+    kstatus = found or ready("StandbyReady", f"{len(entries)} of {len(entries)} volumes are ready for a failover{note}")
     return [*kstatus, synced, Condition("CleanedUp", *clean), Condition("Accepted", "True", "Accepted", "")]
 
 
@@ -128,6 +139,10 @@ def _obstacles(
         hint = (
             f". If the bank is lost, `cinderbank restore --standby as-is` can take {usable} volumes" if usable else ""
         )
+        if unverified := sum(_is_unverified(each, seen) for each in entries):
+            hint += (
+                f". {unverified} volumes have changed in Cinder, and need `--standby as-is --set allowUnverified=true`"
+            )
         yield blocked(type(bank_error)(bank_error.message + hint, reason=bank_error.reason))
     unready = [
         it
@@ -151,7 +166,13 @@ def _obstacles(
     oldest, limit = oldest_snapshot_at(entries), seen.spec.max_lag
     if oldest and limit and seen.now - oldest > parse_duration(limit, "spec.maxLag"):
         message = f"the oldest recovery point, of {kubernetes_time(oldest)}, is older than spec.maxLag ({limit})"
-        yield stalled("StandbyLagging", f"{message}; check the backups at site {seen.spec.site}")
+        parts = message, _held_back(entries, seen), f"check the backups at site {seen.spec.site}"
+        yield stalled("StandbyLagging", "; ".join(filter(None, parts)))
+
+
+def _is_unverified(entry: StandbyVolume, seen: Seen) -> bool:
+    has_point = entry.recovery_point and (entry.snapshot_id or is_same(entry.content, entry.recovery_point))
+    return bool(has_point) and not seen.can_fail_over(entry)
 
 
 def _needs_person(entry: StandbyVolume, seen: Seen) -> bool:

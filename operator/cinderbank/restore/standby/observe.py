@@ -9,7 +9,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from cinderbank.facts import TransferSucceeded, VolumeFacts
-from cinderbank.restore.standby.steps import OWN_CHANGES, may_have_job
+from cinderbank.restore.standby.steps import may_have_job
 from cinderbank.restore.standby_state import LEASE_TAG, OWNER_TAG, StandbyMode, Standbys, StandbyStage, StandbyUse
 from cinderbank.restore.steps import RestoreContext, RestoreMemory, RestoreObserved
 from cinderbank.runs import intents
@@ -67,7 +67,7 @@ def _watched(use: StandbyUse, memory: RestoreMemory, volume: VolumeFacts, gap_se
     attaches = may_have_job(memory) and memory.transport is Transport.DEVICE
     if attaches and not use.attachment_id:
         use = replace(use, attachment_id=next(iter(volume.attachment_ids), ""))
-    is_ours = gap_seconds <= LONGEST_GAP_SECONDS and (attaches or any(intents.find(memory, it) for it in OWN_CHANGES))
+    is_ours = gap_seconds <= LONGEST_GAP_SECONDS and (attaches or intents.find(memory, intents.MOVE))
     if set(volume.attachment_ids) - {use.attachment_id} or (volume.updated_at != use.updated_at and not is_ours):
         use = replace(use, has_base=False, is_untouched=False)
     return replace(use, updated_at=volume.updated_at)

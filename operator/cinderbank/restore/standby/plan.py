@@ -20,14 +20,12 @@ def choose_offer(o: RestoreObserved, choice: TransportChoice, placement: Placeme
     fits."""
     misfits = [(each, each.refusal or _misfit(o, each, choice, placement)) for each in o.offers]
     offer = next((each for each, why in misfits if not why), None)
-    if offer is not None:
-        warned = Warned("BackupsOfDifferentRuns", offer.warning)
-    else:
-        warned = Warned(NOT_USED, "; ".join(not_used(each.name, why) for each, why in misfits[:3]))
-        if o.request.needs_standby:
-            none = f"spec.standby is {o.request.standby}, but no VolumeStandby of this project has the volume"
-            raise ResourceFailed(warned.message or none, reason=UNAVAILABLE)
-    return offer, replace(placement, warnings=(*placement.warnings, warned)) if warned.message else placement
+    why_not = "; ".join(not_used(each.name, why) for each, why in misfits[:3])
+    if offer is None and o.request.needs_standby:
+        none = f"spec.standby is {o.request.standby}, but no VolumeStandby of this project has the volume"
+        raise ResourceFailed(why_not or none, reason=UNAVAILABLE)
+    warnings = offer.warnings if offer else (Warned(NOT_USED, why_not),) if why_not else ()
+    return offer, replace(placement, warnings=(*placement.warnings, *warnings))
 
 
 def not_used(name: str, why: str) -> str:
@@ -66,12 +64,10 @@ def has_backup(o: RestoreObserved, offer: Offer) -> bool:
 
 
 def bytes_to_move(o: RestoreObserved, offer: Offer, all_bytes: int) -> int:
-    """An upper limit."""
-    found = known(o.found)
+    """What the restore fetches if the volume is unmodified. `all_bytes` if there is nothing to compare with."""
     if has_backup(o, offer):
         return 0
-    is_next = offer.base is not None and offer.base.backup_id == found.base_id
-    return max(0, min(all_bytes, found.size_bytes - found.reused_bytes)) if is_next else all_bytes
+    return all_bytes if offer.fetch_bytes is None else offer.fetch_bytes
 
 
 def use_of(o: RestoreObserved, offer: Offer) -> StandbyUse:

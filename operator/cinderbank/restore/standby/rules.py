@@ -1,6 +1,6 @@
 """The rules of a restore that uses a standby volume. Pure functions.
 
-    Waiting ─► Leased ─► (extend, job, detach) ─► Written ─► Taken, once the VolumeStandby releases the volume
+    Waiting ─► Leased ─► (attach, job, detach) ─► Written ─► Taken, once the VolumeStandby releases the volume
        └──────────┴──────────────────────────────────┴─────► Returned
 
 An update ends at Written. Any other restore continues with restore/rules.py: after Taken with this volume, and after
@@ -16,21 +16,13 @@ from cinderbank.facts import JobAbsent, VolumeFacts, Warned
 from cinderbank.restore.encryption import refuse_volume
 from cinderbank.restore.new_volume import wanted_volume
 from cinderbank.restore.standby.plan import NOT_USED, has_backup, not_used
-from cinderbank.restore.standby.steps import (
-    EXTEND,
-    BeginLease,
-    CompleteHandover,
-    ExtendVolume,
-    ReportWritten,
-    ReturnLease,
-    StartUpdate,
-)
+from cinderbank.restore.standby.steps import BeginLease, CompleteHandover, ReportWritten, ReturnLease, StartUpdate
 from cinderbank.restore.standby_state import NEEDS_TRANSPORT, UNAVAILABLE, Offer, StandbyMode, StandbyStage
 from cinderbank.restore.steps import RestoreObserved, StartTransfer, target_gib
 from cinderbank.restore.transport.direct import finish_volume
 from cinderbank.restore.transport.registry import TRANSPORTS
 from cinderbank.runs import intents
-from cinderbank.runs.rules import POLL_SECONDS, end_transfer, settling
+from cinderbank.runs.rules import POLL_SECONDS, end_transfer
 from cinderbank.runs.state import Outcome, Phase, known
 from cinderbank.runs.steps import BackOff, Conclude, Step, Wait
 from cinderbank.runs.transport.device import ATTACHED, OFFERED, MoveVolume, detach
@@ -55,6 +47,9 @@ def standby_stage(o: RestoreObserved) -> Step | None:
     if use.stage is StandbyStage.WRITTEN and o.request.standby is StandbyMode.UPDATE:
         message = f"the volume of VolumeStandby {use.name} for {use.source} has backup {o.backup_id}"
         return Conclude(Outcome(Phase.COMPLETED, "StandbyUpdated", message, o.now))
+    if o.volumes and offer and offer.busy_until and o.now < offer.busy_until:
+        # Some backends rewrite a volume while they delete its snapshot, so it should not be attached yet.
+        return Wait(1.0, "WaitingForStandby", f"waiting for VolumeStandby {offer.name} to delete its snapshot")
     if o.volumes:
         return CompleteHandover(o.volumes[0], wanted_volume(o, None).description)
     if offer is None or offer.refusal:
@@ -116,17 +111,16 @@ def _write(o: RestoreObserved, offer: Offer, volume: VolumeFacts) -> Step:
 def _prepare(o: RestoreObserved, volume: VolumeFacts) -> Step | None:
     """None if the volume is large enough and not in use."""
     message, size_gib = f"volume {volume.id} is {volume.status}", target_gib(o.request, o.memory)
-    if volume.status == "extending":
-        return Wait(1.0, "CreatingVolume", message, lacks_timeout=True)
     if volume.status in ATTACHED and o.device is not None:
         return detach(o, []) or Wait(POLL_SECONDS, "Detaching", message)  # from the node of the last attempt
     if volume.status not in ("available", OFFERED) or volume.attachment_ids:
         return _give_up(o, message)
-    return (settling(o, EXTEND) or ExtendVolume(volume, size_gib)) if volume.size_gib < size_gib else None
+    return _give_up(o, f"volume {volume.id} has less than {size_gib} GiB") if volume.size_gib < size_gib else None
 
 
 def _take(o: RestoreObserved, offer: Offer, volume: VolumeFacts) -> Step:
-    if volume.status != "available" or volume.updated_at != known(o.memory.standby).updated_at:
+    is_unchanged = offer.skips_verification or volume.updated_at == known(o.memory.standby).updated_at
+    if volume.status != "available" or not is_unchanged:
         return _wait(o, offer)  # it has the volume compared again
     kept = {key: value for key, value in volume.metadata.items() if not key.startswith(intents.STANDBY_TAG)}
     return finish_volume(replace(volume, metadata=kept), wanted_volume(o, None))

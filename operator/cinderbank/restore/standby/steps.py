@@ -17,10 +17,6 @@ from cinderbank.runs.retry import NO_TRANSFER_SLOT
 from cinderbank.runs.state import Intent, known
 from cinderbank.runs.steps import Effect, Step, TickContext
 
-EXTEND = "extend"
-OWN_CHANGES = (EXTEND, intents.MOVE)
-"""The steps besides an attachment that change Cinder's record of the volume."""
-
 
 def _with(memory: RestoreMemory, **changes: Any) -> RestoreMemory:
     return replace(memory, standby=replace(known(memory.standby), **changes))
@@ -33,7 +29,7 @@ def may_have_job(memory: RestoreMemory) -> bool:
 
 
 def _without_volume(memory: RestoreMemory) -> RestoreMemory:
-    for step in (intents.VOLUME, intents.WRITTEN, intents.TRANSFER, *OWN_CHANGES):
+    for step in (intents.VOLUME, intents.WRITTEN, intents.TRANSFER, intents.MOVE):
         memory = intents.drop(memory, step)
     return memory
 
@@ -55,19 +51,6 @@ class BeginLease(Step):
 
 
 @dataclass(frozen=True, slots=True)
-class ExtendVolume(Effect):
-    intent = EXTEND
-    durable = True
-
-    volume: VolumeFacts
-    size_gib: int
-
-    def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
-        context.cinder.extend_volume(self.volume.id, self.size_gib)
-        return intents.answered(memory, self.intent, self.volume.id)
-
-
-@dataclass(frozen=True, slots=True)
 class StartUpdate(Effect):
     intent = intents.TRANSFER
     durable = True
@@ -79,7 +62,7 @@ class StartUpdate(Effect):
         # An interrupted job may have repaired the chunks that showed a foreign write, and not the others.
         has_base = memory.standby.has_base and not may_have_job(memory)
         memory = _with(memory, has_started=True, has_base=has_base, is_untouched=True, attachment_id="")
-        memory = Effect.begun(self, intents.drop(memory, EXTEND), now)
+        memory = Effect.begun(self, memory, now)
         return intents.answered(memory, self.intent, self.target.volume_id)
 
     def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:

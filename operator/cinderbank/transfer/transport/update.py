@@ -9,6 +9,7 @@ from itertools import count, repeat
 
 import numpy as np
 
+from cinderbank.bank.data.difference import are_comparable
 from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.format.index import Entry, allocation_map, hole
 from cinderbank.bank.format.patch import patched
@@ -30,9 +31,8 @@ class DiskUpdate:
     def __init__(
         self, reader: BackupReader, base: BackupReader | None, meter: ProgressMeter, sample: int | None = None
     ) -> None:
-        is_comparable = base is not None and _method(base) == _method(reader)
         self.reader, self.meter = reader, meter
-        self._base, self._sample = base if is_comparable else None, sample
+        self._base, self._sample = base if base and are_comparable(reader, base) else None, sample
         self._digest = reader.envelope().digest
         self._turns = threading.Semaphore(max(1, _COMPUTING_BYTES // reader.geometry.chunk_bytes))
 
@@ -122,10 +122,6 @@ class DiskUpdate:
                 plain = patched(reader.envelope(), found[: reader.geometry.chunk_length(new.index)], patches, full.key)
                 return plain if self._digest(plain) == new.hash else None
         return None
-
-
-def _method(reader: BackupReader) -> str:
-    return reader.manifest.fingerprint.partition(":")[0]
 
 
 def _differing_parts(found: memoryview, plain: Buffer) -> int:
