@@ -105,9 +105,14 @@ def conflict_of(
             why = _why_not_chosen(data, request, history, chosen)
         elif plan.problem and plan.problem.reason in _NO_BACKUP and (request.as_of or not request.tag):
             why = _why_left_over(data, request)
-        else:
+        elif not (plan.problem and plan.problem.reason == "SelectorAmbiguous" and _is_named_by_as_of(data, request)):
             return plan.problem
     return explained(OTHER_BACKUP, f"{has}, {why}") if why else None
+
+
+def _is_named_by_as_of(data: ExistingData, request: RestoreRequest) -> bool:
+    """True if --as-of is within a minute after the snapshot. Older backups of unrelated volumes then do not matter."""
+    return bool(data.backup_id and request.as_of and 0 <= (request.as_of - data.snapshot_at).total_seconds() <= 60)
 
 
 def _describe(data: ExistingData) -> str:
