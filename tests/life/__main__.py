@@ -1,4 +1,7 @@
-"""Lives one life and prints its events: `python -m tests.life SEED DAYS`. The last line counts the promises."""
+"""Lives one life and prints its events: `python -m tests.life SEED DAYS [EVENT ...]`.
+
+With the names of acts or disasters, only those happen, after DAYS days without events. The last line counts the promises.
+"""
 
 import gc
 import json
@@ -8,7 +11,7 @@ from pathlib import Path
 
 from tests.life.clock import ProcessClock
 
-seed, days = map(int, sys.argv[1:])
+seed, days = map(int, sys.argv[1:3])
 gc.set_threshold(200_000)  # by default, the collector takes a tenth of the time
 clock = ProcessClock(seed)
 
@@ -19,7 +22,10 @@ remember_results()
 with tempfile.TemporaryDirectory() as folder:
     life = Life(clock, seed, Path(folder))
     try:
-        life.live(days)
+        if events := sys.argv[3:]:
+            life.play(days, events)
+        else:
+            life.live(days)
     except AssertionError:
         print(life.site.command("get", "--problems").text)
         raise

@@ -95,9 +95,14 @@ def undo_a_rollback(life):
     return True
 
 
-def _lose_the_cluster(life, *, with_volumes):
-    """Returns the newest backups of the claims, or nothing if they cannot come back. Only the banks are there again."""
-    wanted = life.promises.newest("db")
+def _lose_the_cluster(life, *, with_volumes, by_command=False):
+    """Returns the backups that the PVCs must get, or nothing if they cannot come back. Only the banks are recreated.
+
+    A command restores a complete run, whereas a dataSourceRef takes the newest backup of its PVC.
+    """
+    if by_command and life.promises.needs_a_decision("db"):
+        return []
+    wanted = life.promises.expected("db") if by_command else life.promises.newest("db")
     if not life.is_calm() or len(wanted) < len(CLAIMS) or life.team.are_behind_empty_ones(wanted):
         return []
     team = life.team
@@ -121,7 +126,7 @@ def _come_back(life, wanted):
 
 
 def rebuild_with_reserved_volumes(life):
-    if not (wanted := _lose_the_cluster(life, with_volumes=life.rng.random() < 0.5)):
+    if not (wanted := _lose_the_cluster(life, with_volumes=life.rng.random() < 0.5, by_command=True)):
         return False
     done = restore(life, "--all", "--claims")
     if "Not possible: team/copy" in done.text and "ClaimInOtherBank" in done.text:  # it has only just expired

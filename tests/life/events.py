@@ -72,7 +72,9 @@ def _lose_and_restore(life, app):
     """Returns the backups, each with its new volume."""
     if not life.is_calm() or not life.promises.is_green(app):
         return {}
-    wanted = life.promises.newest(app)
+    if life.promises.needs_a_decision(app):
+        return {}
+    wanted = life.promises.expected(app)
     if app == "db":
         life.team.scale(0)
     for disk in life.team.of(app):
@@ -214,6 +216,7 @@ def a_volume_leaves_its_selector(life):
     disk = life.rng.choice([*life.team.of("db"), *life.team.of("nightly")])
 
     def label(value):
+        disk.selected.append((life.site.clock.now().replace(microsecond=0), value == disk.app))
         if disk.app == "db":
             life.kube.merge_patch(claim_path("team", disk.name), {"metadata": {"labels": {"app": value}}})
         else:

@@ -2,15 +2,22 @@
 
 import logging
 import random
+from itertools import cycle
 
 from tests.life.clock import DAY, HOUR, MINUTE
+from tests.life.disasters import DISASTERS
 from tests.life.events import ACTS, TROUBLES, the_cluster_is_copied
 from tests.life.promises import Promises
+from tests.life.restore_invariants import RestoreInvariants
 from tests.life.site import Site
 from tests.life.team import Team
 
 NOTICE_SECONDS = 16 * MINUTE
 """How long a status may lag: the interval of the catalogue, and that of the validation of a bank."""
+DAYS_PER_DISASTER = 5
+LONG_DAYS = 14
+REQUIRED_ACTS = ("fail_over_and_back", "fail_over_to_a_standby", "undo_a_rollback", "rebuild_with_reserved_volumes")
+"""They need a healthy site, so the draw may never reach them. A simulation of LONG_DAYS or more then ends with them."""
 
 
 class Life(logging.Handler):
@@ -23,9 +30,14 @@ class Life(logging.Handler):
         self.site = Site(clock, random.Random(f"ids {seed}"), folder)
         self.team = Team(self.site, random.Random(f"team {seed}"))
         self.promises = Promises(self.team)
+        self.site.invariants = RestoreInvariants(self.team, self.promises.seen)
         self.kube, self.cloud = self.site.kube, self.site.cloud
         self.troubles = {}
         self.decks = {ACTS: [], TROUBLES: []}
+        self.drawn = set()
+        self.disaster_rng = random.Random(f"disasters {seed}")
+        self.disasters = cycle(self.disaster_rng.sample(DISASTERS, len(DISASTERS)))
+        self.next_disaster_day = self.skipped_seconds = 0
 
     def emit(self, record):
         self.bugs.append(self.format(record))
@@ -36,8 +48,27 @@ class Life(logging.Handler):
     def is_calm(self):
         return not self.troubles and not self.promises.unfinished()
 
+    def days_lived(self):
+        return (self.site.clock.seconds - self.skipped_seconds) / DAY
+
+    def skip(self, seconds):
+        """Stops the operator for this time, which does not count towards the length of the simulation."""
+        self.site.clock.advance(seconds)
+        self.skipped_seconds += seconds
+        self.promises.can_clean_since = self.site.clock.now()
+        self.site.restart()
+
+    def play(self, days, names):
+        """Runs only these acts and disasters, after some days without events."""
+        events = {each.__name__: each for each in (*ACTS, *DISASTERS)}
+        for _ in range(days):
+            self.day(acts=0)
+        for name in names:
+            assert events[name](self) is not False, f"{name} is not possible now"
+            self.check(name.replace("_", " "))
+
     def live(self, days):
-        while self.site.clock.seconds < days * DAY:
+        while self.days_lived() < days:
             self._some_days(days, acts=3)
             if not self.promises.copies:  # also a short life has a second cluster
                 self._begin(the_cluster_is_copied)
@@ -51,11 +82,17 @@ class Life(logging.Handler):
             self.day(acts=0)
             self.promises.all_is_well()
             self.team.forget_other_clusters()
+            while self.next_disaster_day < min(self.days_lived(), days):
+                self.next_disaster_day += DAYS_PER_DISASTER
+                self.team.reset_quota()
+                self.play(0, [next(self.disasters).__name__])
+        if days >= LONG_DAYS:
+            self.play(0, [name for name in REQUIRED_ACTS if name not in self.drawn])
 
     def _some_days(self, last, acts):
         for _ in range(self.rng.randint(1, 3)):
             self.day(acts)
-            if self.site.clock.seconds >= last * DAY:
+            if self.days_lived() >= last:
                 return
 
     def day(self, acts):
@@ -75,6 +112,7 @@ class Life(logging.Handler):
         deck += self.rng.sample(events, len(events)) if len(deck) < len(events) else []
         event = next(each for each in deck if do(each) is not False)
         deck.remove(event)
+        self.drawn.add(event.__name__)
         self.check(event.__name__.replace("_", " "))
 
     def _begin(self, trouble):

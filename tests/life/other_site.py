@@ -2,6 +2,8 @@
 
 import json
 import random
+import re
+import shlex
 from copy import copy
 from types import SimpleNamespace
 
@@ -11,10 +13,18 @@ from cinderbank.kube.paths import object_path
 from tests.life.claim_events import BY_LABEL, BY_NAME, restore
 from tests.life.clock import HOUR, MINUTE
 from tests.life.cluster import copied, serve
+from tests.life.restore_invariants import SYNC_MAY_BEGIN, pvc_volumes
 from tests.life.site import Site
-from tests.life.team import SITE
+from tests.life.team import SITE, Backup
 
 POLICY = object_path("VolumeBackupPolicy", "team", "db")
+RUNBOOK = "restore", "--all-pvcs", "--all-namespaces", f"--site={SITE}", "--same-run", "--yes", "--wait"
+
+
+def printed_commands(done, containing):
+    """Returns the arguments of the commands that the output suggests."""
+    commands = re.findall(r"`cinderbank ([^`]+)`", done.text.partition("\n")[2])
+    return [shlex.split(each) for each in dict.fromkeys(commands) if containing in each]
 
 
 class OtherSite(Site):
@@ -28,6 +38,16 @@ class OtherSite(Site):
         for path in [each for each in team.kube.objects if "/team/secrets/" in each]:
             self.kube.put(path, self._from_git(path, path.rpartition("/")[2]))
         self.team.policies = {"db": merged(self._from_git(POLICY, "db"), {"spec": {"trigger": None}})}
+        if team.site.invariants:
+            self.invariants, self.on_backup = team.site.invariants, self._record_backup
+
+    def _record_backup(self, transfer, is_encrypted):
+        """The backups of one policy run or of one command are created at the same time."""
+        snapshot, _, created_at = self.team.origin_of(transfer)
+        disks = self.team.of("db")
+        [disk] = (each for each in disks if self.team.volume_of(each).id == transfer.source.id)
+        about = transfer.source.id, snapshot.created_at, snapshot.content, f"site-b {created_at}", False, is_encrypted
+        disk.backups_at_b.append(Backup(transfer.backup_id, disk, *about, len(disks)))
 
     def _from_git(self, path, name):
         return copied(self.first.kube.objects[path]) | {"metadata": {"namespace": "team", "name": name}}
@@ -51,6 +71,19 @@ class OtherSite(Site):
         self.runs("restore", *BY_NAME, "--reserve", f"--site={SITE}", "--yes", "--wait")
         self.team.sync(fills=False)
         self.run(5 * MINUTE)
+
+    def replace_leftovers(self, verb):
+        """The runbook must refuse outdated PVCs and leave them unchanged, until the commands that it prints have run."""
+        before = {name: (it.id, it.content) for name, it in pvc_volumes(self).items()}
+        done = self.runs(*RUNBOOK, code=1)
+        assert "ClaimHasOtherBackup" in done.text and SYNC_MAY_BEGIN not in done.text, f"failover: {done.text}"
+        after = {name: (it.id, it.content) for name, it in pvc_volumes(self).items()}
+        assert before.items() <= after.items(), f"failover: {before} became {after}. {done.text}"
+        for command in printed_commands(done, verb):
+            self.runs(*command, *["--yes"] * (verb == "rollback"))
+        self.run(MINUTE)
+        done = self.runs(*RUNBOOK)
+        assert SYNC_MAY_BEGIN in done.text, f"failover: {done.text}"
 
     def write(self, text):
         for disk in self.team.of("db"):
@@ -82,9 +115,14 @@ def protect(life):
 
 
 def fail_over_and_back(life):
-    """As docs/failback.md says, but A's policy backs up the old volumes before it is suspended."""
+    """As docs/failback.md says, but A's policy backs up the old volumes before it is suspended.
+
+    Then A is lost a second time, while B still has the PVCs of the first failover.
+    """
     team, site = life.team, life.site
     if not life.is_calm() or not life.promises.is_green("db") or team.has_empty_claims:
+        return False
+    if life.promises.needs_a_decision("db"):
         return False
     team.tidy_up()
     team.write(team.of("db")[0])  # after its last backup, so B never gets it
@@ -117,9 +155,14 @@ def fail_over_and_back(life):
     planned = {row["backupID"] for row in json.loads(done.out)["plan"]}
     assert planned == {each.id for each in newest}, f"failback: the PVCs do not lead to A again. {done.text}"
 
-    # B is dismantled. The team's record of its data knows only the backups of A.
+    other.replace_leftovers("rollback")
+    life.promises.seen["second failover"] += 1
+
+    # B is dismantled.
     bank = StoredBank(site.stores["cinderbank"], "site-b", keks=team.keys, accepts_plain=True)
     for raw in other.all("VolumeBackup"):
         bank.delete("site-b", raw["status"]["backupID"])
+    for disk in team.of("db"):
+        disk.backups_at_b.clear()
     life.promises.seen["failed back"] += 1
     return True

@@ -1,6 +1,7 @@
 """What must hold after every event. The message of a broken promise begins with its name."""
 
 import json
+import re
 from collections import Counter
 from contextlib import suppress
 from datetime import datetime, timedelta
@@ -14,7 +15,7 @@ from tests.life.clock import HOUR
 from tests.life.cluster import CLAIM_PROTECTION
 from tests.life.jobs import read
 from tests.life.site import RUNS
-from tests.life.team import ANNOTATIONS, CLAIMS, DISKS, LABELS, PODS, SITE
+from tests.life.team import ANNOTATIONS, CLAIMS, DISKS, LABELS, MAX_RUNS_BACK, PODS, SITE
 
 RPO = timedelta(hours=26)
 LONGEST_UNNAMED = timedelta(seconds=30)
@@ -95,20 +96,38 @@ class Promises:
         return app == "db" and self.team.has_empty_claims
 
     def newest(self, app):
-        """The backups that a restore must take; fewer than the application has disks if it is not possible."""
+        """The newest backup of each disk that has one. For the server, its newest complete set."""
         if app == "web":
             return next(iter(self.team.complete_sets(app)), [])
         return [backup for disk in self.team.of(app) for backup in self.team.whole(disk)[:1]]
+
+    def expected(self, app):
+        """The backups that a restore of all disks must take, according to docs/reference/runs.md."""
+        if app != "db":
+            return self.newest(app)
+        run = {each.disk: each for each in self.team.newest_complete_run(app)}
+        return [run.get(each.disk, each) for each in self.newest(app)] if run else []
+
+    def needs_a_decision(self, app):
+        """True if a restore must refuse the group, because it has no recent complete run."""
+        if app != "db":
+            return False
+        run = self.team.newest_complete_run(app)
+        return not run or self.team.runs_back(run) > MAX_RUNS_BACK
 
     def _plan(self, app, *options):
         beside = ["--set=target.persistentVolumeClaim.name=other"] if app == "db" else []  # the claims are in use
         return self.site.command("restore", *asking_for(app), "--dry-run", *beside, *options)
 
     def _newest_data_comes_back(self, app):
-        is_green, wanted, now = self.is_green(app), self.newest(app), self.site.clock.now()
-        done = self._plan(app, "-o", "json")
-        if self.newest(app) != wanted:
+        is_green, wanted, now = self.is_green(app), self.expected(app), self.site.clock.now()
+        newest, done = self.newest(app), self._plan(app, "-o", "json")
+        if (self.newest(app), self.expected(app)) != (newest, wanted):
             return  # a backup ended while the command ran
+        if is_green and wanted and self.needs_a_decision(app):  # after several manual backups of single PVCs
+            assert done.code and "NoCommonRun" in done.text, f"green: the group is not refused. {done.text}"
+            done = self._plan(app, "-o", "json", re.search(r"--as-of=[\w:-]+", done.text)[0])
+            newest = []
         planned = {row["backupID"] for row in json.loads(done.out or "{}").get("plan", ())}
         self.seen["green" if is_green else "not green"] += 1
         if is_green:
@@ -120,12 +139,14 @@ class Promises:
             for disk in self.team.of(app):
                 is_covered = any(now - each.at <= RPO for each in self.team.covering(disk))
                 assert is_covered, f"green: the volume of {disk.name} has data that no recent backup has"
-        for disk in self.team.of(app):
+        for disk in self.team.of(app) if newest else ():
             stored = [each for each in self.team.stored(disk) if each.run or app != "web"]
             if any(each.id in planned for each in stored[1:]):
                 self.seen["passed over"] += 1
                 is_set_named = app == "web" and f"the set of {stored[0].at:%F}" in done.text
-                assert is_set_named or stored[0].id in done.text, (
+                is_run_named = app == "db" and any(f"the newest, of {it.at:%FT%T}Z" in done.text for it in newest)
+                is_run_named = is_run_named and not stored[0].is_damaged
+                assert is_set_named or is_run_named or stored[0].id in done.text, (
                     f"older in silence: {stored[0].id} is not named. {done.text}"
                 )
 
@@ -165,7 +186,7 @@ class Promises:
             assert is_protected, f"green: the empty volume of {disk.name} has no backup"
         done = self._plan("db", "-o", "json")
         planned = {row["backupID"] for row in json.loads(done.out or "{}").get("plan", ())}
-        assert planned <= {each.id for each in self.newest("db")}, f"empty: its backup is taken. {done.text}"
+        assert planned <= {each.id for each in self.expected("db")}, f"empty: its backup is taken. {done.text}"
 
     def _earlier_backups_are_known(self, app):
         """Each backup that a policy has made has an object, or the policy counts it."""

@@ -252,6 +252,8 @@ class Site:
         self.jobs = defaultdict(lambda: self.job_runner(self))
         self.ticks = defaultdict(int)
         self.on_backup = self.on_tick = lambda *_: None
+        self.invariants = None
+        """The RestoreInvariants of a simulation. Fixed scenarios have their own assertions."""
         self.beside = []
         """Other clusters that work whenever this one does."""
         if is_served:
@@ -292,13 +294,17 @@ class Site:
     def command(self, *words, requests=math.inf):
         """Returns None if it was killed, which it is after so many requests."""
         out, err, self.kube.requests_left = io.StringIO(), io.StringIO(), requests
+        verify = self.invariants and words[0] in ("restore", "rollback") and self.invariants.before(self, words)
         try:
             with redirect_stdout(out), redirect_stderr(err):
                 code = cli.main(words)
         except Killed:
             return None
         text = f"`cinderbank {' '.join(words)}` ended with {code}:\n{err.getvalue()}{out.getvalue()}"
-        return SimpleNamespace(code=code, out=out.getvalue(), text=text)
+        done = SimpleNamespace(code=code, out=out.getvalue(), text=text)
+        if verify and code == 0:
+            verify(done)
+        return done
 
     def all(self, *kinds):
         return [raw for kind in kinds for raw in self.kube.stored(collection_path(kind, None))]

@@ -11,6 +11,7 @@ The bank is deploy/samples/bank.yaml, with copies. The namespace `spare` reads i
 """
 
 import base64
+from collections import defaultdict
 from dataclasses import dataclass, field
 from datetime import datetime
 from pathlib import Path
@@ -36,6 +37,9 @@ PODS = ("db-0", "wal-0")
 LABELS = {"app": "db", "app.kubernetes.io/managed-by": "Helm"}
 ANNOTATIONS = {"meta.helm.sh/release-name": "db"}
 DISKS = {"db": tuple(CLAIMS), "web": ("web-root", "web-data"), "nightly": ("files", "mail")}
+GROUPS = ("db", "web")
+"""The applications whose volumes form a consistency group."""
+MAX_RUNS_BACK = 2
 
 
 @dataclass(eq=False)
@@ -49,6 +53,15 @@ class Disk:
     backups: list = field(default_factory=list)
     sources: dict = field(default_factory=dict)
     """For the id of each restored volume: that of the volume whose backup it got."""
+    backups_at_b: list = field(default_factory=list)
+    selected: list = field(default_factory=list)
+    """Each time at which it left the selector of its policy (False) or returned (True)."""
+
+    def at_both_sites(self):
+        return [*self.backups, *self.backups_at_b]
+
+    def was_selected(self, at):
+        return next((is_selected for since, is_selected in reversed(self.selected) if since <= at), True)
 
 
 @dataclass(eq=False)
@@ -62,6 +75,10 @@ class Backup:
     """Empty for one that no policy made."""
     is_frozen: bool
     is_encrypted: bool
+    run_size: int
+    """The number of the application's disks that were selected when the run began."""
+    policy_uid: str = ""
+    is_repeat: bool = False
     is_damaged: bool = False
 
 
@@ -191,6 +208,25 @@ class Team:
         by_run = [{each.run: each for each in self.whole(disk) if each.run} for disk in self.of(app)]
         return [[runs[run] for runs in by_run] for run in by_run[0] if all(run in runs for runs in by_run)]
 
+    def complete_runs(self, app, backups_of):
+        """The runs that have a backup of every disk that was selected at their time, newest first."""
+        runs = defaultdict(list)
+        for backup in (each for disk in self.of(app) for each in backups_of(disk) if each.run):
+            runs[backup.run].append(backup)
+        complete = (run for run in runs.values() if len(run) >= run[0].run_size)
+        return sorted(complete, key=lambda run: run[0].at, reverse=True)
+
+    def newest_complete_run(self, app, backups_of=None):
+        return next(iter(self.complete_runs(app, backups_of or self.whole)), [])
+
+    def runs_back(self, run):
+        """Counts the newer runs and manual backups in the bank, or the policy's newer runs with the expired ones."""
+        in_bank = [it for each in run for it in self.whole(each.disk) if it.at > each.at]
+        until = max((it.at for it in in_bank if it.run), default=run[0].at)
+        made = (it for each in run for it in each.disk.backups if each.at < it.at <= until)
+        of_policy = [it for it in made if it.run not in ("", run[0].run) and it.policy_uid == run[0].policy_uid]
+        return max(len({it.run or it.id for it in found if not it.is_repeat}) for found in (in_bank, of_policy))
+
     def _owner_of(self, volume_id):
         """A policy may back up the restored volume of a claim before the team has begun to use it."""
         bound = (each for each in self.of("db") if self.kube.get(claim_path("team", each.name)))
@@ -209,16 +245,24 @@ class Team:
             self.empty_until = self.site.clock.now()
         if disk is None or any(each.id == transfer.backup_id for each in disk.backups):
             return
-        snapshot = next(each for each in self.cloud.snapshots.values() if transfer.backup_id in each.metadata.values())
-        made_by = self.kube.objects[object_path("VolumeBackup", "team", transfer.backup_name)]
-        run, at = made_by["metadata"].get("labels", {}).get("cinderbank.io/run", ""), snapshot.created_at
+        snapshot, labels, created_at = self.origin_of(transfer)
+        run, at = labels.get("cinderbank.io/run", ""), snapshot.created_at
         frozen = {pod for (pod, _), each in self.site.containers.freezes.items() if each.since <= at <= each.until}
         is_frozen = transfer.tags.get("cinderbank.io/consistent") == "true"
         # After a rebuild, a run may come before the second Pod has its volume.
         running = {pod for pod in self.site.plane.mounted if self.site.plane.started_at[pod] <= at}
         assert not is_frozen or (frozen and frozen >= running), f"consistent: only {frozen} were frozen at {at}"
         about = transfer.source.id, at, snapshot.content, run, is_frozen, is_encrypted
-        disk.backups.append(Backup(transfer.backup_id, disk, *about))
+        size = sum(each.was_selected(created_at) for each in self.of(disk.app))
+        policy = self.kube.get(object_path("VolumeBackupPolicy", "team", disk.app))
+        uid = policy["metadata"]["uid"] if policy else ""
+        disk.backups.append(Backup(transfer.backup_id, disk, *about, size, uid, "cinderbank.io/repeat" in labels))
+
+    def origin_of(self, transfer):
+        """Returns the snapshot that a backup has read, and the labels and the creation time of its VolumeBackup."""
+        snapshot = next(each for each in self.cloud.snapshots.values() if transfer.backup_id in each.metadata.values())
+        metadata = self.kube.objects[object_path("VolumeBackup", "team", transfer.backup_name)]["metadata"]
+        return snapshot, metadata.get("labels", {}), datetime.fromisoformat(metadata["creationTimestamp"])
 
     def lose_the_cluster(self):
         """Git has the manifests. All but the policies and the application are applied again."""
