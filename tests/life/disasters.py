@@ -168,7 +168,7 @@ def the_bank_loses_its_newest_run(life):
     other.runs(*RUNBOOK)
     _assert_pvcs_have(other, older)
     _cancel_reservations(other)
-    other.runs(*RUNBOOK, "--standby=as-is")
+    other.runs("restore", *BY_NAME, "--reserve", f"--site={SITE}", "--standby=as-is", "--yes", "--wait")
     _assert_pvcs_have(other, newest)
     assert not other.violations, f"standby: {other.violations}"
     life.kube.merge_patch(POLICY, {"spec": {"retention": retention}})
