@@ -193,6 +193,28 @@ def a_standby_that_a_rehearsal_used_up_is_not_approved(shop):
     assert "the catalog lists a snapshot" in _run(site, as_is, 1)
 
 
+def a_group_is_not_split_between_the_bank_and_the_standby(shop):
+    site = RecoverySite(shop.team, "Ceph")
+    _run(site, "standby --all-pvcs --set interval=24h --wait")
+    _back_up(shop, "third", "wal")
+    _run(site, "restore --pvc data-db-0 --reserve --yes --wait")
+    site.lose_the_bank()
+    site.run(MINUTE)
+    said = _run(site, f"{RUNBOOK} --standby=as-is", 1)
+    assert "Attention:" in _run(site, _suggested(said, "--mixed-runs"))
+    site.mount_volumes()
+    assert _data(site) == ["third", "second"]
+
+
+def as_of_keeps_pvcs_whose_backups_have_expired(shop):
+    site = _rehearse(shop)
+    for each in (*shop.disks[0].backups, shop.disks[1].backups[-1]):
+        shop.team.bank().delete("site-a", each.id)
+    _back_up(shop, "third")
+    option = re.search(r"with (--as-of=\S+) to keep", _run(site, RUNBOOK, 1))[1]
+    assert "may begin" in _run(site, f"{RUNBOOK} {option}")
+
+
 def mixed_volumes_are_approved_only_with_the_option(shop):
     _back_up(shop, "third", "wal")
     site = RecoverySite(shop.team, "Ceph")

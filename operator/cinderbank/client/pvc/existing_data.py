@@ -97,6 +97,8 @@ def conflict_of(
     if history and data.running and not data.backup_id:  # its selector will find the newest backup
         data = replace(data, backup_id=history[0].backup_id, snapshot_at=history[0].snapshot_at)
     has, why = _describe(data), excluded_by(data, request)
+    if plan and not why and _is_kept_by_as_of(data, request, plan):
+        return None
     if plan and plan.refusal:
         written = ", and may have been written since" if data.volume else "; cancel its restore to choose another"
         return replace(plan.refusal, message=f"{plan.refusal.message}. Note that {has}{written}")
@@ -105,14 +107,18 @@ def conflict_of(
             why = _why_not_chosen(data, request, history, chosen)
         elif plan.problem and plan.problem.reason in _NO_BACKUP and (request.as_of or not request.tag):
             why = _why_left_over(data, request)
-        elif not (plan.problem and plan.problem.reason == "SelectorAmbiguous" and _is_named_by_as_of(data, request)):
+        else:
             return plan.problem
     return explained(OTHER_BACKUP, f"{has}, {why}") if why else None
 
 
-def _is_named_by_as_of(data: ExistingData, request: RestoreRequest) -> bool:
-    """True if --as-of is within a minute after the snapshot. Older backups of unrelated volumes then do not matter."""
-    return bool(data.backup_id and request.as_of and 0 <= (request.as_of - data.snapshot_at).total_seconds() <= 60)
+def _is_kept_by_as_of(data: ExistingData, request: RestoreRequest, plan: Planned) -> bool:
+    """True if the data's backup has left the bank, and --as-of rules out all newer ones. The older ones then do not
+    matter, even if they are incomplete or ambiguous."""
+    if not request.as_of or not (plan.history or (plan.problem and plan.problem.reason == "SelectorAmbiguous")):
+        return False
+    times = [each.snapshot_at for each in plan.history] or [it.at for it in data.catalog if it.at <= request.as_of]
+    return bool(times) and max(times) < data.snapshot_at <= request.as_of
 
 
 def _describe(data: ExistingData) -> str:

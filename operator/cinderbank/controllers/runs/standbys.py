@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import datetime
+from functools import cache
 
 from cinderbank.api.view import VolumeStandby
 from cinderbank.api.volume_restore import VolumeRestoreSpec
@@ -24,8 +25,8 @@ from cinderbank.controllers.runs.standby_protection import (
     why_protected,
 )
 from cinderbank.controllers.runs.unavailable_bank import ClosedBank
-from cinderbank.errors import CinderbankError, Permanent, SourceGone
-from cinderbank.facts import BackupId, BackupSelector, Chosen, NoneChosen, Selection, VolumeId, Warned
+from cinderbank.errors import CinderbankError, Permanent, SourceGone, format_names
+from cinderbank.facts import BackupId, BackupSelector, Chosen, NoneChosen, RunBackup, Selection, VolumeId, Warned
 from cinderbank.kube.objects import VOLUME_STANDBY, Key
 from cinderbank.kube.paths import object_path
 from cinderbank.kube.standby_backups import recovery_points, standbys_of
@@ -164,11 +165,11 @@ def _why_irreplaceable(
     """Older data may replace a run only if the bank can still restore that run, or the next one, for every member."""
     if not has_newer_data(entry, found.snapshot_at):
         return ""
-    damaged, run = bank.damaged_backups(), entry.target and entry.target.run
+    damaged, run = cache(bank.damaged_backups), entry.target and entry.target.run
 
     def is_intact(backup_id: BackupId) -> bool:
         with suppress(Permanent):
-            return (found.site, backup_id) not in damaged and bank.find_chunks(found.site, backup_id).is_whole
+            return (found.site, backup_id) not in damaged() and bank.find_chunks(found.site, backup_id).is_whole
         return False
 
     for each in entries:
@@ -237,7 +238,22 @@ class StandbyBank(ClosedBank):
         )
         if (point := choose(points, selector).chosen) is None:
             return NoneChosen(UNAVAILABLE, self._lacks("exactly one matching backup"))
-        return Chosen(point.key.backup_id, point.key.site, point.at, "the recovery point of the standby is used")
+        message, history = "the recovery point of the standby is used", tuple(self._incomplete_run(point))
+        return Chosen(point.key.backup_id, point.key.site, point.at, message, history=history[:1] or None)
+
+    def _incomplete_run(self, point: Point) -> Iterator[RunBackup]:
+        """Yields the backup if its consistency group is split, because a member was handed over with another run."""
+        for standby in standbys_of(self.context.api, self.namespace, self.bank_name):
+            held = [
+                (it, it.target.run, it.recovery_point)
+                for it in standby.status.volumes
+                if it.target and it.recovery_point
+            ]
+            for _, group, own in (each for each in held if each[2].backup_id == point.key.backup_id):
+                if apart := [
+                    it.source for it, run, theirs in held if it.handover and run == group and theirs.run != own.run
+                ]:
+                    yield RunBackup(*point.key, point.at, own.run, own.run, group=group, missing=format_names(apart))
 
     def _lacks(self, what: str) -> str:
         return (
