@@ -72,7 +72,9 @@ ALONE = {
     "cloudnative-pg": pytest("-s", "tests/e2e/test_cloudnative_pg.py"),
     "failback": pytest("-s", "tests/e2e/test_failback.py"),
     "standby": pytest("-s", "tests/e2e/test_standby.py"),
+    "standby-etcd": pytest("-s", "tests/integration/test_standby_etcd.py"),
     "standby-application": pytest("-s", "tests/e2e/test_standby_application.py"),
+    "failover-cycles": pytest("-s", "tests/e2e/test_failover_cycles.py"),
     "old-cloud": pytest("-s", "tests/e2e/test_old_cloud.py"),
     # The last one: it leaves volumes that Cinder cannot delete.
     "contents": pytest("tests/e2e/test_image_content.py"),

@@ -2,6 +2,7 @@
 nodes."""
 
 import os
+from contextlib import contextmanager
 from types import SimpleNamespace
 
 import pytest
@@ -25,6 +26,8 @@ pytestmark = [
 ]
 CREATE, _FAIL_OVER, _AS_IS, MOVE, FOLLOW_B = blocks("docs/standby.md")
 RUNBOOK = blocks("docs/disaster-recovery.md")
+RESTORE = RUNBOOK[3].strip().splitlines()[-1]  # the lines before it configure the operator's Pod
+[PROTECT] = [each for each in RUNBOOK if "--failover-from" in each]
 
 
 @pytest.fixture
@@ -42,8 +45,10 @@ def shops(stage, tmp_path):
             "POLICY_A": "shop", "POLICY_B": "shop",
         }  # fmt: skip
 
-        def follow(block):
-            print(block, shell(f"exec 2>&1\n{block}", at_b.folder, first.home.kubectl, program, **variables))
+        def follow(block, code=0):
+            said = shell(f"exec 2>&1\n{block}", at_b.folder, first.home.kubectl, program, code=code, **variables)
+            print(block, said)
+            return " ".join(said.split())
 
         for bank in second.home.items("bank", "--all-namespaces"):  # the runbook restores from every one
             b.namespace(bank["metadata"]["namespace"]).delete("bank", bank["metadata"]["name"])
@@ -62,6 +67,30 @@ def standby_volumes(shop):
     return {each["source"].partition("/")[2]: each["volumeID"] for each in standby["status"]["volumes"]}
 
 
+def wait_for_standby(shops):
+    """Waits until the standby at B has A's last run."""
+    oldest = f"{min(map(shops.first.snapshot_time, shops.first.claims)):%FT%TZ}"
+    shops.second.home.wait(
+        "vsb",
+        "site-a",
+        lambda it: it["status"]["oldestSnapshotTime"] == oldest and holds(it, "Synced"),
+        seconds=LIMIT_SECONDS,
+    )
+
+
+@contextmanager
+def site_a_killed(stage):
+    """Kills A's OpenStack services, its control plane and its node, and starts them again at the end."""
+    for name in stage.rig.supervisor.recorded():
+        if name.startswith(("site-a.", "cluster-a.")):
+            stage.rig.supervisor.kill(name)
+    try:
+        yield
+    finally:
+        up()
+        up(only=("devices",))
+
+
 def test_a_planned_move_and_its_way_back_lose_no_row(shops):
     first, second, at_b = shops.first, shops.second, standby_volumes(shops.second)
     write(first, 1)
@@ -69,7 +98,7 @@ def test_a_planned_move_and_its_way_back_lose_no_row(shops):
     second.helm("install")
     second.wait_until_up()
     assert second.volumes() == at_b and second.databases[0].rows() == [1]
-    shops.follow(RUNBOOK[-1])
+    shops.follow(PROTECT)
     second.wait_until_protected()
     shops.follow(FOLLOW_B)
     at_a = standby_volumes(first)
@@ -91,25 +120,13 @@ def test_after_the_loss_of_a_the_pods_at_b_have_every_committed_row(stage, shops
             first.start_run(run)
             taken_at = first.snapshot_time("data-db-0")
         first.wait_until_protected()
-        oldest = f"{min(map(first.snapshot_time, first.claims)):%FT%TZ}"
-        second.home.wait(
-            "vsb",
-            "site-a",
-            lambda it, at=oldest: it["status"]["oldestSnapshotTime"] == at and holds(it, "Synced"),
-            seconds=LIMIT_SECONDS,
-        )
+        wait_for_standby(shops)
     committed = max(rows for rows, at in database.confirmed_at.items() if at <= taken_at)
 
     shops.operator_a.kill()
-    for name in stage.rig.supervisor.recorded():
-        if name.startswith(("site-a.", "cluster-a.")):
-            stage.rig.supervisor.kill(name)
-    try:
-        shops.follow(RUNBOOK[3].strip().splitlines()[-1])  # the lines before it configure the operator's Pod
+    with site_a_killed(stage):
+        shops.follow(RESTORE)
         second.helm("install")
         second.wait_until_up()
         assert second.volumes() == ready and second.databases[0].rows()[:committed] == [*range(1, committed + 1)]
         assert condition(second.home.get("vsb", "site-a"), "Ready")["reason"] == "UsedUp"
-    finally:
-        up()
-        up(only=("devices",))

@@ -55,12 +55,12 @@ def bank_variables(site: Site, prefix: str) -> dict[str, str]:
     return {**keys, "S3_ENDPOINT": known["S3_ENDPOINT"], "S3_BUCKET": known["S3_BUCKET"], "S3_PREFIX": prefix}
 
 
-def shell(commands: str, folder: Path, *programs: Path, **variables: str) -> str:
-    """Run them in the folder, with these programs on PATH. Returns their output; each must succeed."""
+def shell(commands: str, folder: Path, *programs: Path, code: int = 0, **variables: str) -> str:
+    """Run them in the folder, with these programs on PATH. Returns their output; they must exit with `code`."""
     path = os.pathsep.join([*(str(each.parent) for each in programs), os.environ["PATH"]])
     done = subprocess.run(
         ["bash", "-euo", "pipefail", "-c", commands],
         cwd=folder, env={**os.environ, "PATH": path, **variables}, capture_output=True, text=True, timeout=1500,
     )  # fmt: skip
-    assert done.returncode == 0, f"{commands}\n{done.stdout}{done.stderr}"
+    assert done.returncode == code, f"{commands}\n{done.stdout}{done.stderr}"
     return done.stdout

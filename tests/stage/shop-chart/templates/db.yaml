@@ -6,7 +6,9 @@ spec:
   podManagementPolicy: Parallel  # so Kubernetes lets no Pod wait for another
   selector: {matchLabels: {app: shop, part: db}}
   template:
-    metadata: {labels: {app: shop, part: db}}
+    metadata:
+      labels: {app: shop, part: db}
+      annotations: {cinderbank.io/hook-containers: db}
     spec:
       automountServiceAccountToken: false
       terminationGracePeriodSeconds: 1800

@@ -13,7 +13,9 @@ metadata: {name: web}
 spec:
   selector: {matchLabels: {app: shop, part: web}}
   template:
-    metadata: {labels: {app: shop, part: web}}
+    metadata:
+      labels: {app: shop, part: web}
+      annotations: {cinderbank.io/hook-containers: web}
     spec:
       automountServiceAccountToken: false
       terminationGracePeriodSeconds: 1

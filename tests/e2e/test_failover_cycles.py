@@ -1,0 +1,156 @@
+"""An application fails over and back twice by the commands of the manual, on real nodes.
+
+Site A is lost during a run each time, so the bank's newest run has only one of the application's two PVCs.
+"""
+
+import re
+import time
+
+import pytest
+
+from cinderbank.ui.lists import lists_of
+from cinderbank.ui.object_cache import item_of
+from tests.e2e.test_pvc_lifecycle import nodes  # noqa: F401  a fixture
+from tests.e2e.test_rebuild import write
+from tests.e2e.test_standby_application import PROTECT, RESTORE, shops, site_a_killed, standby_volumes, wait_for_standby  # noqa: F401  a fixture
+from tests.stage.cloud import until
+from tests.stage.databases import allow_hooks
+from tests.stage.docs import blocks
+from tests.stage.gate import Hold
+from tests.stage.shop import LIMIT_SECONDS
+
+pytestmark = [
+    pytest.mark.timeout(5400),
+    pytest.mark.alone,
+    pytest.mark.disaster,
+    pytest.mark.nightly,
+    pytest.mark.usefixtures("nodes"),
+]
+STOP_A, STOP_B, ROLL_BACK, START_A, LIST_RETAINED = blocks("docs/failback.md")
+[START_B] = blocks("docs/failback.md", "sh")
+MAY_SYNC = "The sync may begin"
+WORKLOADS = ("statefulset/db", "deployment/web")
+
+
+def add_hooks(shop):
+    """Makes the two PVCs a consistency group."""
+    allow_hooks(shop.home)
+    hook = {"name": "sync", "podSelector": {"matchLabels": {"app": "shop"}}, "before": "sync -f /data"}
+    shop.home.patch("vbp", "shop", {"spec": {"template": {"spec": {"hooks": [hook]}}}})
+
+
+def data_of(shop):
+    """The rows of the database, and the digests of the random files in both PVCs."""
+    digests = [shop.home.run("exec", each, "--", "sh", "-ec", "sha256sum /data/random-*") for each in WORKLOADS]
+    return shop.databases[0].rows(), shop.in_web("cat /data/numbers").split(), digests
+
+
+def change(shop, number):
+    """Writes to both PVCs, and returns their new data."""
+    write(shop, number)
+    for each in WORKLOADS:
+        shop.home.run(
+            "exec", each, "--", "sh", "-ec", f"head -c 3M /dev/urandom > /data/random-{number}; sync -f /data"
+        )
+    return data_of(shop)
+
+
+def back_up(shop, trigger):
+    """Completes a run, and returns the snapshot time of each PVC."""
+    shop.start_run(trigger)
+    shop.wait_until_protected()
+    return [*map(shop.snapshot_time, shop.claims)]
+
+
+def digests_of_volumes(shop):
+    until(lambda: not shop.home.items("volumeattachment"), LIMIT_SECONDS, "the end of all attachments")
+    return {pvc: shop.site.volume_sha256(volume_id) for pvc, volume_id in shop.volumes().items()}
+
+
+def kill_operator_during_a_run(shops, gate, trigger):  # noqa: F811
+    """The backup of `files` is committed, and that of the database is not."""
+    volumes = shops.first.volumes()
+
+    def committed():
+        return [len(gate.done("PUT", f".{volumes[pvc]}")) for pvc in ("files", "data-db-0")]
+
+    files, database = committed()
+    with gate.holding(Hold("PUT", f".{volumes['data-db-0']}$")) as commit:
+        shops.first.start_run(trigger)
+        commit.wait()
+        # A commit record is stored twice.
+        until(lambda: committed() == [files + 2, database], LIMIT_SECONDS, "half of the run")
+        shops.operator_a.kill_and_wait_for_its_children()
+
+
+def fail_back(shops, number):  # noqa: F811
+    """B writes once more. A's operator finishes the interrupted run of the old volumes while the guide is followed."""
+    first, second = shops.first, shops.second
+    expected, old_volumes = change(second, number), first.volumes()
+    shops.follow(STOP_A)
+    shops.operator_a.start()
+    shops.follow(STOP_B)
+    shops.follow(ROLL_BACK)
+    assert digests_of_volumes(first) == digests_of_volumes(second)
+    first.expect_run()
+    shops.follow(START_A)
+    first.wait_until_up()
+    assert data_of(first) == expected
+    first.wait_until_protected()
+    assert {*old_volumes.values()} <= {*shops.follow(LIST_RETAINED).split()}
+
+
+def test_two_cycles_give_the_data_of_the_last_complete_run(stage, gate, shops):  # noqa: F811
+    first, second = shops.first, shops.second
+    first.home.patch("bank", "main", {"spec": {"s3": {"endpoint": gate.url}}})
+    add_hooks(first)
+
+    # The first failover takes the volumes of the standby, while all services of A are down.
+    expected, ready = change(first, 1), standby_volumes(second)
+    first_times = back_up(first, "complete")
+    wait_for_standby(shops)
+    change(first, 2)
+    kill_operator_during_a_run(shops, gate, "interrupted")
+    with site_a_killed(stage):
+        assert MAY_SYNC in shops.follow(RESTORE)
+        second.helm("install")
+        second.wait_until_up()
+        assert (data_of(second), second.volumes()) == (expected, ready)
+        shops.follow(PROTECT)
+        second.wait_until_protected()
+    fail_back(shops, 3)
+
+    # At the second failover, B still has the PVCs of the first.
+    expected = change(first, 4)
+    second_times = back_up(first, "complete again")
+    change(first, 5)
+    kill_operator_during_a_run(shops, gate, "interrupted again")
+    refusal = shops.follow(RESTORE, code=1)
+    assert MAY_SYNC not in refusal and second.volumes() == ready
+    for each in (*first_times, *second_times):
+        assert f"{each:%FT%TZ}" in refusal
+    [as_of] = {*re.findall(r"with (--as-of=\S+) to keep", refusal)}
+    assert MAY_SYNC in shops.follow(f"{RESTORE} {as_of}") and second.volumes() == ready
+    [rollback] = {*re.findall(r"`(cinderbank rollback [^`]+)`", refusal)}
+    shops.follow(f"{rollback} --yes")
+    assert MAY_SYNC in shops.follow(RESTORE)
+    shops.follow(START_B)
+    second.wait_until_up()
+    assert data_of(second) == expected
+    second.expect_run()
+    shops.follow(PROTECT)
+    second.wait_until_protected()
+    fail_back(shops, 6)
+    assert first.databases[0].rows() == [1, 3, 4, 6]
+
+    # The web UI at A shows the two volumes in use above the eight that they have superseded.
+    first.home.patch("bank", "main", {"spec": {"catalog": {"interval": "5s"}}})
+    backups = len(first.home.items("vbk") + second.home.items("vbk"))
+    until(
+        lambda: sum("snapshotTime" in it.get("status", {}) for it in first.home.items("recoverypoints")) == backups,
+        LIMIT_SECONDS,
+        "a RecoveryPoint for each backup",
+    )
+    rows = lists_of(map(item_of, first.home.items("bank,vbp,vbk,vrs,recoverypoints")), time.time()).rows["volumes"]
+    assert {row["volumeID"] for row in rows[:2]} == {*first.volumes().values()}
+    assert [row["superseded"] for row in rows] == [False] * 2 + [True] * 8
