@@ -11,7 +11,7 @@ from tests.life.cluster import copied
 from tests.life.control_plane import STATEFUL_SETS
 from tests.life.forks import in_fork
 from tests.life.other_site import run_policy
-from tests.life.recovery_site import STANDBY
+from tests.life.recovery_site import STANDBY, RecoverySite
 from tests.life.standby import (
     AS_IS,
     CREATE,
@@ -98,6 +98,50 @@ def no_kind_of_restore_overwrites_a_run_that_has_lost_a_member(shop):
 
     for each in (by_id, data_source, rollback, partial(site.runs, *RESTORE, _as_of_first(shop))):
         in_fork(partial(check, each))
+
+
+def _with_independent_volumes(shop, count):
+    """A standby of volumes that share only a policy, and a function that backs them up."""
+    cloud, site = shop.site.cloud, RecoverySite(shop.team, "Ceph")
+    cloud.quotas[""]["snapshots"] = 100
+    sources = [cloud.add_volume(cloud.new_id("volume"), name=f"disk-{it}", size_gib=1) for it in range(count)]
+
+    def back_up(text):
+        for each in sources:
+            each.metadata, each.content = {"backup": "nightly"}, text
+        shop.site.run(DAY, may_doze=True)
+
+    back_up("old")
+    site.runs("standby", *(each.name for each in sources), "--timeout=10m")
+    return site, back_up
+
+
+def independent_volumes_do_not_go_back_past_a_lost_backup(shop):
+    site, back_up = _with_independent_volumes(shop, 2)
+    as_of = f"--as-of={site.clock.now():%FT%TZ}"
+    back_up("new")
+    site.run(3 * MINUTE)
+    _change(site, interval="24h")
+    assert "belongs with" not in _said(site, "restore", "disk-0", "disk-1", AS_IS, "--dry-run")
+    shop.team.bank().delete("site-a", site.standby.status.volumes[0].recovery_point.backup_id)
+    site.runs("restore", "disk-0", "disk-1", as_of, "--yes", "--wait")
+    assert _contents(site) == ["new", "new"]
+
+
+def independent_results_share_a_status_write_unless_the_bank_is_lost(shop):
+    site, back_up = _with_independent_volumes(shop, 16)
+    back_up("new")
+    site.job_seconds = 10 * MINUTE
+    site.until(lambda: site.transfers.running and all(each.lease for each in site.standby.status.volumes))
+    before, key = site.standby.status.volumes, next(iter(site.transfers.running))
+    site.transfers.running[key] = 0, *site.transfers.running[key][1:]
+    site.until(lambda: site.status(key)["phase"] == "Completed")
+    site.run(5)
+    assert [each.state for each in site.standby.status.volumes] == [each.state for each in before]
+    site.lose_the_bank()
+    site.restart()
+    site.run(5)
+    assert [each.state for each in site.standby.status.volumes].count("Current") == 1
 
 
 def a_loss_after_the_plan_is_noticed_before_the_lease(shop):

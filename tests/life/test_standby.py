@@ -15,7 +15,7 @@ def test_with_a_warm_standby(play, scene):
 
 @pytest.mark.timeout(1800)
 @pytest.mark.parametrize(
-    "scene", scenes_of("standby_safety", nightly="^killed", sweep="^(no_kind|a_recreated_s|two_days)")
+    "scene", scenes_of("standby_safety", nightly="^killed", sweep="^(no_kind|a_recreated_s|independent)")
 )
 def test_a_standby_keeps_its_data_and_reports_it(play, scene):
     play(scene)
