@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: c70d70edf3ea0896
+    cinderbank.io/schema-hash: 2f4e60209c8273e0
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -1599,6 +1599,9 @@ spec:
                           description: The volumes that the run lacks, if it was checked.
                           type: string
                           maxLength: 1024
+                        restored:
+                          description: True if a restore created the backed-up volume.
+                          type: boolean
                     maxItems: 64
               placement:
                 description: Volume type and availability zone of the new volume, and why they were chosen.

@@ -484,6 +484,7 @@ class RunBackup:
     is_complete: bool = False
     members: tuple[str, ...] = ()
     missing: str = ""
+    is_restored: bool = False
 
     @property
     def run_key(self) -> tuple[str, str, str]:

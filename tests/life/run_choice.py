@@ -1,6 +1,7 @@
 """The commands of the disaster recovery runbook after incomplete runs, rehearsals and earlier failovers."""
 
 import json
+import random
 import re
 import shlex
 from functools import partial
@@ -11,6 +12,7 @@ from cinderbank.ports.jobs import BackupTransfer
 from tests.life.claim_commands import Shop
 from tests.life.clock import MINUTE
 from tests.life.forks import in_fork
+from tests.life.other_site import OtherSite
 from tests.life.recovery_site import RecoverySite
 
 RUNBOOK = "restore --all-pvcs --site=site-a --same-run --yes --wait"
@@ -39,6 +41,12 @@ def _run(site, line, code=0):
 
 def _suggested(text, word):
     return next(each for each in re.findall("`cinderbank ([^`]+)`", text)[1:] if word in each) + " --yes"
+
+
+def _keep(site):
+    """Repeats the refused runbook with the options that it prints."""
+    [options] = set(re.findall("repeat this command with (.*?) to keep it", _run(site, RUNBOOK, 1)))
+    return _run(site, f"{RUNBOOK} {options}")
 
 
 def _data(site):
@@ -211,16 +219,63 @@ def as_of_keeps_pvcs_whose_backups_have_expired(shop):
     for each in (*shop.disks[0].backups, shop.disks[1].backups[-1]):
         shop.team.bank().delete("site-a", each.id)
     _back_up(shop, "third")
-    option = re.search(r"with (--as-of=\S+) to keep", _run(site, RUNBOOK, 1))[1]
-    assert "may begin" in _run(site, f"{RUNBOOK} {option}")
+    assert "may begin" in _keep(site)
 
 
 def mixed_volumes_are_approved_only_with_the_option(shop):
     _back_up(shop, "third", "wal")
     site = RecoverySite(shop.team, "Ceph")
     _run(site, f"{RUNBOOK} --mixed-runs")
-    assert "with --mixed-runs to keep it" in _run(site, RUNBOOK, 1)
-    assert "different runs" in _run(site, f"{RUNBOOK} --mixed-runs")
+    for _ in range(2):
+        assert "different runs" in _keep(site)
+        _back_up(shop, "fourth")
+
+
+def the_rest_of_a_group_waits_for_the_decision_about_a_leftover(shop):
+    site = RecoverySite(shop.team, "Ceph")
+    assert "only to the PVCs that you named" in _run(site, "restore --pvc wal --reserve --yes --wait")
+    _back_up(shop, "third")
+    _keep(site)
+    site.mount_volumes()
+    assert _data(site) == ["second", "second"]
+
+
+def the_first_site_is_lost_again_right_after_a_failback(shop):
+    other = OtherSite(shop.team, random.Random(3))
+    other.take_over()
+    other.add_bank("main", site="site-b")
+    other.write("at-b")
+    other.hand_back()
+    shop.runs("rollback -l app=db --site=site-b --yes")
+    site = RecoverySite(shop.team, "Ceph")
+    assert re.search("Attention.*--site site-b selects it", _run(site, RUNBOOK.replace("--yes", "--dry-run")))
+    for disk in shop.disks:
+        shop.team.use(disk, shop.team.volume_of(disk))
+    _back_up(shop, "back", "wal")
+    assert "--site site-b selects it" in _run(site, RUNBOOK, 1) and not site.cloud.volumes
+    _run(site, RUNBOOK.replace(" --site=site-a", ""))
+    site.mount_volumes()
+    assert _data(site) == ["at-b", "at-b"]
+    assert "may begin" in _keep(other) and _data(other) == ["at-b", "at-b"]
+
+
+def pvcs_that_only_the_standby_has_are_not_missed(shop):
+    site = RecoverySite(shop.team, "Ceph")
+    _run(site, "standby --all-pvcs --set interval=24h --wait")
+    _back_up(shop, "third")
+    site.run(11 * MINUTE)
+    assert re.search("Attention.*omit --standby as-is", _run(site, "restore --all-pvcs --standby as-is --dry-run"))
+    for each in (it for disk in shop.disks for it in disk.backups):
+        shop.team.bank().delete("site-a", each.id)
+    _run(site, _suggested(_run(site, RUNBOOK, 1), "--standby=as-is"))
+    assert site.start_application() == ["data-db-0 second", "wal second"]
+
+
+def a_volume_without_any_backup_is_pointed_out(shop):
+    for each in shop.team.disks["mail"].backups:
+        shop.team.bank().delete("site-a", each.id)
+    said = _run(RecoverySite(shop.team, "Ceph"), "restore --all-volumes --dry-run")
+    assert re.search(r"Attention: +the run of files \(.*lacks at least one volume", said)
 
 
 def pvcs_that_came_too_early_are_rolled_back_together(shop):

@@ -190,6 +190,8 @@ class RunBackup(ApiModel):
     """IDs of the volumes of the consistency group, if the run is complete."""
     missing: Word = ""
     """The volumes that the run lacks, if it was checked."""
+    is_restored: bool = Field(alias="restored", default=False)
+    """True if a restore created the backed-up volume."""
 
 
 class Resolved(ApiModel):

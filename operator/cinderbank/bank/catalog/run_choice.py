@@ -103,18 +103,23 @@ def _choose_for_group(choice: RunChoice, group: Histories) -> None:
     def is_usable(backup: RunBackup) -> bool:
         if backup.group:
             return (backup.run_key, backup.group) in complete
+        if backup.snapshot_at > formed_at:
+            return not backup.missing
         # If the group's first run is incomplete, some members are unknown. Only a complete run can have them all.
-        return backup.snapshot_at > formed_at or (backup.is_complete and backup.run != backup.backup_id)
+        return backup.is_complete and backup.run != backup.backup_id
 
     if complete and not _common_run(group, is_usable):
-        # A volume that has joined since the last complete run does not take that run from the others.
+        # A volume that has joined since the last complete run does not take that run from the others. A restored one may
+        # instead have replaced a member, as after a failback, and the run is then outdated.
         last = max(complete.values(), key=lambda each: each.snapshot_at)
+        has_all = {each.volume_id for history in group.values() for each in history}.issuperset(last.members)
         joined = {
             name: history
             for name, history in group.items()
+            if has_all or not history[0].is_restored
             if not any(each.group and (is_usable(each) or each.volume_id in last.members) for each in history)
         }
-        _go_back(choice, joined, {})
+        _go_back(choice, joined, {}, group=group)
         group = {name: history for name, history in group.items() if name not in joined}
     _go_back(choice, group, _common_run(group, is_usable))
     choice.groups.append([*group])
@@ -141,12 +146,19 @@ def _common_run(histories: Histories, is_usable: Callable[[RunBackup], bool]) ->
     return next((run for run in runs.values() if len(run) == len(histories)), {})
 
 
-def _go_back(choice: RunChoice, histories: Histories, run: Mapping[str, RunBackup], *, is_limited: bool = True) -> None:
+def _go_back(
+    choice: RunChoice,
+    histories: Histories,
+    run: Mapping[str, RunBackup],
+    *,
+    is_limited: bool = True,
+    group: Histories | None = None,
+) -> None:
     """Gives these volumes the backups of `run`, or none if it is empty, and records why."""
     if not (skipped := [history[0] for name, history in histories.items() if history[0] != run.get(name)]):
         return
     newest, names = max(skipped, key=lambda each: each.snapshot_at), [*histories]
-    absent = [name for name in names if all(each.run_key != newest.run_key for each in histories[name])]
+    absent = [name for name, own in (group or histories).items() if all(it.run_key != newest.run_key for it in own)]
     missing = newest.missing if newest.missing and not absent else format_names(absent) or "at least one volume"
     cause = f"the newest, of {format_time(newest.snapshot_at)}, is skipped because it has no usable backup of {missing}"
     if not run:

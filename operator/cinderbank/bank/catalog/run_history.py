@@ -37,12 +37,15 @@ class RunMember:
     snapshot_at: datetime
     name: str
     membership: Membership
+    is_restored: bool
 
     @classmethod
     def of(cls, about: BackupDescription) -> RunMember:
         name = "/".join(lineage.claim_of(about.tags, about.volume_metadata) or [about.volume_name or about.volume_id])
         key = PointKey(about.site, about.backup_id, about.volume_id)
-        return cls(key, about.snapshot_at, name[:100], membership_of(about))
+        return cls(
+            key, about.snapshot_at, name[:100], membership_of(about), lineage.RESTORED_FROM in about.volume_metadata
+        )
 
 
 @dataclass(slots=True)
@@ -84,7 +87,7 @@ class HistoryReader:
                     backup = replace(backup, is_complete=True, members=tuple(volumes))
                 else:
                     incomplete[position] = members
-            found.append(backup)
+            found.append(replace(backup, is_restored=each.is_restored))
         for position, members in incomplete.items():
             expected = complete.get(found[position].group) or next(iter(complete.values()), [])
             names = sorted({each.name for each in expected} - {each.name for each in members})

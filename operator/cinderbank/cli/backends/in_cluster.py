@@ -30,7 +30,7 @@ from cinderbank.client.catalog.from_bank import BackupRow
 from cinderbank.client.catalog.sync import Synced, synced
 from cinderbank.client.cluster import Cluster, title
 from cinderbank.client.policy.specs import selecting
-from cinderbank.client.restore.dry_run import Planned, plan, volumes_in, with_lost
+from cinderbank.client.restore.dry_run import Planned, plan, volumes_in, with_excluded, with_lost
 from cinderbank.client.restore.plan import RestorePlan, start_plan
 from cinderbank.client.standby import only_other_site
 from cinderbank.errors import Forbidden, InvalidSpec
@@ -154,12 +154,16 @@ class InCluster:
         return self.with_lost(plans)
 
     def with_lost(self, plans: list[Planned]) -> list[Planned]:
-        """Adds a warning for each newer VolumeBackup whose backup is not in this bank."""
+        """Adds a warning for each newer VolumeBackup whose backup is not in this bank, or that an option excludes."""
         if _has_selector(plans):
             with suppress(Forbidden):  # a restore does not need the right to list backups
                 lost = [each.point for each in from_cluster.made_in(self.cluster, self.bank_name) if each.point.fault]
                 lost += self._made_elsewhere()
                 plans = [with_lost(each, lost) for each in plans]
+                if self._is_without_bank or vars(self._arguments).get("site"):
+                    catalog = (each.point for each in from_cluster.in_cluster(self.cluster, self.bank_name))
+                    wanted = BackupSelector(tags=dict(self._arguments.tag), as_of=self._arguments.as_of)
+                    plans = [*with_excluded(plans, catalog, wanted)]
         return plans
 
     def require_writable(self, spec: Raw) -> None:

@@ -75,7 +75,8 @@ def _conclude(
             " Follow the advice above, or run the same command to retry."
         )
         return FAILED
-    say(f"Every volume is reserved for its PVC, or bound to it. {outlook.verdict()}")
+    scope = " This applies only to the PVCs that you named." if request.claim else ""
+    say(f"Every volume is reserved for its PVC, or bound to it. {outlook.verdict()}{scope}")
     return FAILED if outlook.problems else OK
 
 

@@ -12,7 +12,7 @@ from cinderbank import lineage
 from cinderbank.api.view import EPOCH, AnyKind, or_empty, time_of
 from cinderbank.api.volume_restore import BankSource
 from cinderbank.bank.catalog.listing import begun_at
-from cinderbank.bank.catalog.run_choice import format_time, last_snapshot_at
+from cinderbank.bank.catalog.run_choice import RunChoice, format_time, last_snapshot_at
 from cinderbank.bank.catalog.selector import Point
 from cinderbank.bank.layout import is_backup_id
 from cinderbank.client.advice import Problem, explained
@@ -92,8 +92,9 @@ def conflict_of(
     history = plan.history if plan else []
     if not data.is_restored:
         return disaster_recovery.other_volume(data.volume, "", data.running)
-    if history and data.volume_id and history[0].volume_id == data.volume_id and not request.as_of:
-        return None  # the newest backup is of the PVC's own volume
+    sources = {each.volume_id for each in (*history[:1], chosen) if each}
+    if data.volume_id and data.volume_id in sources and not request.as_of:
+        return None  # the backup is of the PVC's own volume
     if history and data.running and not data.backup_id:  # its selector will find the newest backup
         data = replace(data, backup_id=history[0].backup_id, snapshot_at=history[0].snapshot_at)
     has, why = _describe(data), excluded_by(data, request)
@@ -154,24 +155,32 @@ def excluded_by(data: ExistingData, request: RestoreRequest) -> str:
     return ""
 
 
-def option_to_keep(
-    data: ExistingData, plan: Planned | None, chosen: RunBackup | None, times: Iterable[datetime]
+def has_mixed_runs(existing: Mapping[str, ExistingData], plans: Mapping[str, Planned], choice: RunChoice) -> bool:
+    """True if only --mixed-runs would choose the existing data."""
+    own = {name: it for name, plan in plans.items() for it in plan.history if it.backup_id == existing[name].backup_id}
+    is_split = any(len({own[name].run_key for name in group if name in own}) > 1 for group in choice.groups)
+    chosen = choice.backups
+    return is_split or any(name not in chosen or it.snapshot_at > chosen[name].snapshot_at for name, it in own.items())
+
+
+def options_to_keep(
+    data: ExistingData, request: RestoreRequest, chosen: RunBackup | None, times: Iterable[datetime]
 ) -> str:
     """Returns the options with which the command accepts this data. `times` are those of all existing data."""
     newer_at = chosen.snapshot_at if chosen and chosen.snapshot_at > data.snapshot_at else None
-    option = as_of_option(max(each for each in times if newer_at is None or each < newer_at))
-    is_skipped = not newer_at and plan and any(each.backup_id == data.backup_id for each in plan.history)
-    return "--mixed-runs" if is_skipped else option
-
-
-def remedy(data: ExistingData, request: RestoreRequest, cancel: str, rollback: str, option: str) -> str:
     site = f"--site={data.site} " if data.site and request.site not in (None, data.site) else ""
-    keep = f"repeat this command with {site}{option} to keep"
+    return site + as_of_option(max(each for each in times if newer_at is None or each < newer_at))
+
+
+def remedy(data: ExistingData, keep: str, cancel: str, rollback: str) -> str:
+    left = "If it is left from a rehearsal or an earlier failover"
     if not data.volume:
-        return f"To replace the reserved volume, run {cancel}, and then this command again. Or {keep} it."
+        return (
+            f"If the volume has the right data, {keep}. {left}, discard it with {cancel}, and run this command again."
+        )
     return (
-        f"The PVC may have been written since it was restored. If it has your current data, {keep} it. If it is left"
-        f" from a rehearsal or an earlier failover, {rollback} replaces the volume and retains the current one."
+        f"The PVC may have been written since it was restored. If it has your current data, {keep}. {left}, {rollback}"
+        " replaces the volume and retains the current one."
     )
 
 

@@ -6,13 +6,13 @@ Each namespace restores with its own BackupBank and credentials. One that cannot
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from functools import partial
 
 from cinderbank.api.view import BackupBank
-from cinderbank.bank.catalog.run_choice import choose_backups
+from cinderbank.bank.catalog.run_choice import RunChoice, choose_backups
 from cinderbank.bank.catalog.selector import Point, diverged, has_tags, is_in_time
 from cinderbank.client.advice import Problem, explained
 from cinderbank.client.pvc import disaster_recovery, existing_data, operator_managed
@@ -33,9 +33,11 @@ from cinderbank.client.restore.requests import AllPvcsRequest, ReserveRequest, r
 from cinderbank.client.run_specs import claim_spec, claims_named
 from cinderbank.client.spec_overrides import merged
 from cinderbank.errors import CinderbankError, InvalidSpec, format_names
-from cinderbank.facts import BackupSelector, RunBackup
+from cinderbank.facts import BackupSelector
 from cinderbank.kube.objects import BACKUP_BANK, VOLUME_RESTORE, Raw
+from cinderbank.kube.standby_backups import recovery_points
 from cinderbank.restore.pvc_state import ClaimMode
+from cinderbank.restore.standby_state import AHEAD_OF_BANK
 
 COLUMNS = "namespace claim site snapshotAt backupID type zone sizeBytes transferBytes mode"
 _ONLY_RESERVE = ("target.persistentVolumeClaim.mode", "Reserve")
@@ -53,7 +55,7 @@ class _Part:
     """The PVCs that are bound, or have a running restore."""
     lookups: Mapping[str, Planned] = field(default_factory=dict)
     """Their dry runs, which are never started."""
-    chosen: Mapping[str, RunBackup] = field(default_factory=dict)
+    choice: RunChoice = field(default_factory=lambda: RunChoice({}))
     plans: list[Planned] = field(default_factory=list)
     restores: dict[str, Raw] = field(default_factory=dict)
     """Those that exist, and are followed."""
@@ -69,6 +71,16 @@ class _Part:
         maker = disaster_recovery.maker_of(self.history, label.partition("/")[2], data.volume)
         self.created += [maker.raw] if maker and maker.target.mode is ClaimMode.CREATE else []
         return f"{label} is skipped: it is bound to the restored volume {data.volume}, and may have been written since"
+
+    def wait_for(self, conflicts: Collection[str]) -> None:
+        """Starts no restore in the consistency groups of these PVCs, because the user may keep their run."""
+        refusals: dict[str, Problem] = {}
+        for group in self.choice.groups:
+            if others := [each for each in group if each in conflicts]:
+                message = f"it needs the same run as {format_names(others)}, which has another backup"
+                problem = replace(explained(existing_data.OTHER_BACKUP, message), action="Decide about that PVC first.")
+                refusals |= dict.fromkeys(group, problem)
+        self.plans = [replace(each, refusal=each.refusal or refusals.get(each.label)) for each in self.plans]
 
     def command(self, request: ReserveRequest, start: Sequence[str], labels: Sequence[str], option: str) -> str:
         """Returns a command for these PVCs, with the options of the request and `option`."""
@@ -112,6 +124,7 @@ class _Survey:
         request, namespace = self.request, backend.namespace
         every = backend.history()
         points = [each for each in every if request.site in (None, each.key.site)]
+        may_be_empty |= self._report_standby_only(backend, points)
         if points or backend.gaps() or not may_be_empty:
             # It refuses a catalog that may lack volumes, and a site that the bank does not have.
             backend.volumes(request.site or min((each.key.site for each in every), default=None))
@@ -230,13 +243,14 @@ class _Survey:
                 part.existing[label] = data
                 if existing_data.needs_dry_run(data, request) or backend.gaps():
                     # This dry run only finds the backup, so it must not fail because the PVC exists.
-                    specs[label] = merged(spec, {"target": {"persistentVolumeClaim": None}})
+                    standby = "AsIs" if spec.get("standby") == "AsIs" else "Never"
+                    specs[label] = merged(spec, {"target": {"persistentVolumeClaim": None}, "standby": standby})
             elif bank:
                 why = f"BackupBank {bank} has this PVC, and {backend.bank_name} does not"
                 self.problems[label] = explained("ClaimInOtherBank", why)
             else:
                 specs[label] = disaster_recovery.reserving(spec, claim)
-        plans = backend.with_lost(backend.plan(specs)) if specs else []
+        plans = backend.plan(specs) if specs else []
         managed = {each.label for each in plans if _minds_creators(request) and operator_managed.needs_claim(each)}
 
         def command(labels: Sequence[str], option: str) -> str:
@@ -247,11 +261,12 @@ class _Survey:
             )
 
         choice = choose_backups(histories_of(plans), mode_of(request))
-        plans, part.chosen = with_refusals(plans, choice, command), choice.backups
+        plans, part.choice = with_refusals(plans, choice, command), choice
         part.lookups = {
             each.label: each for each in with_warnings(plans, choice, request) if each.label in part.existing
         }
-        new = apply_choice(backend, request, [each for each in plans if each.label not in part.existing], choice)
+        new = backend.with_lost([each for each in plans if each.label not in part.existing])
+        new = apply_choice(backend, request, new, choice)
         part.plans = disaster_recovery.with_source_warnings(new, last_at)
         self.parts.append(part)
 
@@ -261,7 +276,7 @@ class _Survey:
         conflicts, notes = {}, []
         for label, data in part.existing.items():
             if problem := existing_data.conflict_of(
-                data, self.request, part.lookups.get(label), part.chosen.get(label)
+                data, self.request, part.lookups.get(label), part.choice.backups.get(label)
             ):
                 conflicts[label] = problem
             else:
@@ -269,19 +284,39 @@ class _Survey:
         self.notes[:0] = notes
         rollback = partial(part.command, self.request, ["rollback"])
         bound = {label: it for label, it in part.lookups.items() if label in conflicts and part.existing[label].volume}
-        rollbacks = dict(existing_data.rollback_commands(bound, part.chosen, rollback))
+        rollbacks = dict(existing_data.rollback_commands(bound, part.choice.backups, rollback))
         times = [it.snapshot_at for each in self.parts for it in each.existing.values()] if conflicts else []
+        mixed = " --mixed-runs" * existing_data.has_mixed_runs(part.existing, part.lookups, part.choice)
         for label, problem in conflicts.items():
             data, command = part.existing[label], rollbacks.get(label) or rollback([label], "")
+            options = existing_data.options_to_keep(data, self.request, part.choice.backups.get(label), times)
+            keep, action = f"repeat this command with {options}{mixed} to keep it", problem.action
             if not data.is_restored:
-                self.problems[label] = disaster_recovery.other_volume(data.volume, command, data.running)
+                action = disaster_recovery.other_volume(data.volume, command, data.running).action
             elif problem.reason == existing_data.OTHER_BACKUP:
                 cancel = part.backend.suggest("cancel", data.running.title) if data.running else ""
-                keep = existing_data.option_to_keep(data, part.lookups.get(label), part.chosen.get(label), times)
-                action = existing_data.remedy(data, self.request, cancel, command, keep)
-                self.problems[label] = replace(problem, action=action)
-            else:
-                self.problems[label] = problem
+                action = existing_data.remedy(data, keep, cancel, command)
+            elif problem.reason == NO_COMMON_RUN:
+                action = f"If the PVC has the right data, {keep}. {action}"
+            self.problems[label] = replace(problem, action=action)
+        part.wait_for([label for label, each in conflicts.items() if each.reason == existing_data.OTHER_BACKUP])
+
+    def _report_standby_only(self, backend: ClusterBackend, points: Iterable[Point]) -> bool:
+        """Reports the PVCs of which a standby has data, and the bank has none. Returns True if there are any."""
+        held = map(Point.of, recovery_points(backend.cluster.api, backend.namespace, backend.bank_name))
+        lost = {it.claim for it in held if it.claim and self.request.site in (None, it.key.site)}
+        lost -= {each.last_claim for each in points}
+        mapping = dict(self.request.map_namespace)
+        own = sorted(it for it in lost if mapping.get(it[0], it[0]) == backend.namespace)
+        words = [*(f"--pvc={'/'.join(each)}" for each in own), *replace(self.request, standby="as-is").options()]
+        for _, name in own:
+            self.seen.add(backend.namespace)
+            self.problems[f"{backend.namespace}/{name}"] = replace(
+                explained(AHEAD_OF_BANK, "the catalog has no backup of this PVC, but a standby has its data"),
+                action=f"To take that data, run {backend.suggest('restore', '--reserve', '--wait', *words)}. If the PVC"
+                " was retired, exclude it from the standby.",
+            )
+        return bool(own)
 
     def _note_catalog(self, backend: ClusterBackend, points: Sequence[Point]) -> None:
         for each in points:

@@ -20,7 +20,9 @@ from cinderbank.bank.catalog.selector import PASSED_OVER, bounded
 from cinderbank.client.advice import Problem, explained
 from cinderbank.client.restore.backend import PlanningBackend
 from cinderbank.client.restore.dry_run import Planned
+from cinderbank.client.restore.requests import AllPvcsRequest, AllVolumesRequest
 from cinderbank.client.run_specs import RestoreRequest
+from cinderbank.errors import format_names
 from cinderbank.facts import RunBackup, Warned
 
 NO_COMMON_RUN = "NoCommonRun"
@@ -60,8 +62,9 @@ def with_warnings(plans: Sequence[Planned], choice: RunChoice, request: RestoreR
     """The warnings about runs come first, because a plan keeps only the first few."""
     warnings: dict[str, list[Warned]] = defaultdict(list)
     for names, warning in _warnings(choice, request):
+        named = replace(warning, message=_with_volume_names(warning.message, plans))
         for name in names:
-            warnings[name].append(warning)
+            warnings[name].append(named)
     return [replace(each, noted=bounded((*warnings[each.label], *each.noted))) for each in plans]
 
 
@@ -74,8 +77,19 @@ def with_refusals(
         action = f"For the newest backups, which may not be consistent, run {command(held.names, '--mixed-runs')}."
         if run := [choice.backups[name] for name in held.names if name in choice.backups]:
             action = f"For the complete run, run {command(held.names, as_of_option(last_snapshot_at(run)))}. {action}"
-        refusals |= dict.fromkeys(held.names, replace(explained(NO_COMMON_RUN, held.message), action=action))
+        elif any(each.history[0].is_restored for each in plans if each.label in held.names):
+            action = f"If the volumes were restored from another site, use --site with its name to get its last run. {action}"
+        problem = explained(NO_COMMON_RUN, _with_volume_names(held.message, plans))
+        refusals |= dict.fromkeys(held.names, replace(problem, action=action))
     return [replace(each, refusal=refusals.get(each.label)) for each in plans]
+
+
+def _with_volume_names(message: str, plans: Iterable[Planned]) -> str:
+    """The table of a plan shows names, even if the volumes were selected by their IDs."""
+    for each in plans:
+        if each.label in message and (source := each.restore.status.source) and source.id == each.label and source.name:
+            message = message.replace(source.id, f"{source.name[:80]} ({source.id})")
+    return message
 
 
 def _warnings(choice: RunChoice, request: RestoreRequest) -> Iterator[tuple[Iterable[str], Warned]]:
@@ -85,8 +99,16 @@ def _warnings(choice: RunChoice, request: RestoreRequest) -> Iterator[tuple[Iter
     other = "omit --mixed-runs, or " if request.mixed_runs else "" if request.same_run else "add --same-run, or "
     for names in choice.related:
         backups = {name: choice.backups[name] for name in names if name not in refused}
-        for warning in consistency_warnings(backups, f"For one complete run, {other}give an earlier --as-of"):
-            yield backups, warning
+        found = [*consistency_warnings(backups, f"For one complete run, {other}give an earlier --as-of")]
+        missing = next((each.missing for each in backups.values() if each.missing), "")
+        if (
+            missing
+            and isinstance(request, AllPvcsRequest | AllVolumesRequest)
+            and all(it.reason != RUNS_DIFFER for it in found)
+        ):
+            message = f"the run of {format_names(backups)} lacks {missing}. Check that the plan has all your volumes"
+            found.append(Warned(RUNS_DIFFER, message))
+        yield from ((backups, each) for each in found)
 
 
 def consistency_warnings(backups: Mapping[str, RunBackup], remedy: str) -> Iterator[Warned]:

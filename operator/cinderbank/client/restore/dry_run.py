@@ -7,22 +7,25 @@ and the plan follows the same rules as the restore.
 from __future__ import annotations
 
 import time
-from collections.abc import Iterable, Mapping, Sequence
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import asdict, dataclass, replace
 from typing import Any
 
+from cinderbank import lineage
 from cinderbank.api.bank_status import CatalogStatus
 from cinderbank.api.run_status import SourceVolume
 from cinderbank.api.view import BackupBank, RecoveryPoint, VolumeBackup, VolumeRestore, or_empty, stored
 from cinderbank.api.volume_restore import BankSource, Placement, Plan, Quota, Resolved, Selector
-from cinderbank.bank.catalog.selector import Point, bounded, has_tags, is_in_time, passed_over
+from cinderbank.bank.catalog.selector import Point, bounded, by_volume, has_tags, is_in_time, passed_over
 from cinderbank.client.advice import Problem, explained, is_ready, problems
 from cinderbank.client.catalog.from_cluster import lacks_volumes, point_of
 from cinderbank.client.cluster import Cluster, new, title
 from cinderbank.errors import CinderbankError, InvalidSpec
 from cinderbank.facts import BackupSelector, RunBackup, Warned
 from cinderbank.kube.objects import RECOVERY_POINT, VOLUME_BACKUP, VOLUME_RESTORE, Raw
+from cinderbank.restore.standby_state import StandbyMode
 
 PATIENCE_SECONDS = 150.0
 """Dry runs are given up if none of them changes for this long. The search and the check of chunks take a minute each at
@@ -86,7 +89,9 @@ class Planned:
         if it.history or not it.backup_id:
             return self.restore.run_history()
         run = or_empty(self.restore.status.plan, Plan).run or it.backup_id
-        return [RunBackup(it.site, it.backup_id, self.volume[1], it.snapshot_at, run, run)]
+        name = run.rpartition("/")[0]
+        policy = "" if name in ("set", "batch") else name
+        return [RunBackup(it.site, it.backup_id, self.volume[1], it.snapshot_at, run, run, policy)]
 
     def spec_for(self, site: str, backup_id: str) -> Raw:
         """The spec of a restore of this backup, with the same bank and target."""
@@ -175,6 +180,25 @@ def with_lost(planned: Planned, lost: Iterable[Point]) -> Planned:
             if each.volume == planned.volume or wanted.volume_name in (None, each.name)
         )
     )
+
+
+def with_excluded(plans: Iterable[Planned], catalog: Iterable[Point], wanted: BackupSelector) -> Iterator[Planned]:
+    """Warns of newer backups of the same data that a dry run cannot see, because of --site or --standby as-is."""
+    lineages: dict[str, list[Point]] = defaultdict(list)
+    for own in by_volume(
+        it for it in catalog if not it.fault and is_in_time(it, wanted) and has_tags(it, wanted)
+    ).values():
+        lineages[own[0].origin].append(own[0])
+    for each in plans:
+        source, reasons = or_empty(each.restore.status.source, SourceVolume), []
+        for point in lineages.get(lineage.origin_of(source.id, source.metadata), ()):
+            if point.key.site != each.resolved.site and lineage.RESTORED_FROM in point.metadata:
+                reasons.append(
+                    (point, f"the data has since been restored at another site; --site {point.key.site} selects it")
+                )
+            elif point.key.site == each.resolved.site and each.restore.spec.standby is StandbyMode.AS_IS:
+                reasons.append((point, "the standby does not have it. If the bank can be read, omit --standby as-is"))
+        yield each.noting(passed_over(it for it in reasons if it[0].at > each.resolved.snapshot_at))
 
 
 def quota_warning(plans: Sequence[Planned]) -> str | None:

@@ -82,7 +82,8 @@ def _problems(entry: StandbyVolume, seen: Seen) -> Iterator[_State]:
         )
     if seen.survey and entry.source not in seen.survey.newest:
         message = "the bank has no backup of it any more; if that is intended, add it to spec.selector.exclude"
-        yield VolumeState.FAILED, "BackupNotFound", message
+        remedy = ". To take the standby's data, restore with --standby as-is" if entry.recovery_point else ""
+        yield VolumeState.FAILED, "BackupNotFound", message + remedy
     if entry.hold:
         yield VolumeState.FAILED, entry.hold.reason, entry.hold.message
     if volume and volume.status not in ("available", "extending"):

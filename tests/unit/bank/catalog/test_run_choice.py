@@ -133,6 +133,7 @@ CASES = {
     "separate manual backups": (hooks(1, "ab") + backups(2, "ab"), "a1 b1"),
     "one command for the group": (hooks(1, "ab") + command(2, "ab"), "a2 b2"),
     "one command for the requested members": (hooks(1, "abc", 3) + command(2, "ab"), "a2 b2"),
+    "an incomplete command for them": (hooks(1, "abc", 3) + command(2, "ab", 3), "a1 b1"),
     "a second policy for one member": (hooks(1, "ab") + run(1.5, "a", 1, policy="hourly"), "a1 b1"),
     "the hooks are removed": (hooks(1, "ab") + run(2, "ab") + run(3, "a"), "a3 b2", "a2 b2"),
     "hooks are added": (run(1, "ab") + hooks(2, "a"), "a1 b1"),
