@@ -105,7 +105,7 @@ def test_two_cycles_give_the_data_of_the_last_complete_run(stage, gate, shops): 
     first.home.patch("bank", "main", {"spec": {"s3": {"endpoint": gate.url}}})
     add_hooks(first)
 
-    # The first failover takes the volumes of the standby, while all services of A are down.
+    # The first failover takes the volumes of the standby, while A's cloud and cluster are down.
     expected, ready = change(first, 1), standby_volumes(second)
     first_times = back_up(first, "complete")
     wait_for_standby(shops)

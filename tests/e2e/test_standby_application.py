@@ -80,9 +80,13 @@ def wait_for_standby(shops):
 
 @contextmanager
 def site_a_killed(stage):
-    """Kills A's OpenStack services, its control plane and its node, and starts them again at the end."""
+    """Kills A's OpenStack services, its control plane and its node, and starts them again at the end.
+
+    nova-compute stays, because it holds the loop devices of the node's disks. The kernel would give their numbers to
+    volumes of B, and A's node would mount those after its restart.
+    """
     for name in stage.rig.supervisor.recorded():
-        if name.startswith(("site-a.", "cluster-a.")):
+        if name.startswith(("site-a.", "cluster-a.")) and name != "site-a.nova-compute":
             stage.rig.supervisor.kill(name)
     try:
         yield
