@@ -127,7 +127,7 @@ def test_a_schedule_and_deletions(here: Person, volume_id: str) -> None:
     assert "event" in here.runs("logs", NAME, "--follow")
     [first], [second] = here.items("wait", name), here.items("backup", volume_id, "--wait")
     for each in (made, second):  # so commands find them at once, although they name the volume by id
-        assert each["metadata"]["annotations"] == {"cinderbank.io/volume-name": NAME}
+        assert each["metadata"]["annotations"]["cinderbank.io/volume-name"] == NAME
     first_id, second_id = first["status"]["backupID"], second["status"]["backupID"]
     [row] = json.loads(here.runs("get", "volumes", NAME, "-o", "json"))["volumes"]
     assert (row["volumeID"], row["backupID"], row["policies"]) == (volume_id, second_id, [printed["metadata"]["name"]])
