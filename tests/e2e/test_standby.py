@@ -13,6 +13,7 @@ import pytest
 
 from cinderbank.bank.format.crypto import encoded_kek
 from cinderbank.controllers.standby.state import HEARTBEAT_TAG
+from cinderbank.lineage import GROUP_TAG
 from tests.e2e.test_policy import children, policy
 from tests.e2e.test_pvc_lifecycle import nodes  # noqa: F401  a fixture
 from tests.fakes.locked_site import KEK
@@ -101,6 +102,8 @@ class Sites:
         digests = {name: self.a.volume_sha256(each) for name, each in self.volumes.items()}
         body = policy("", trigger)
         body["spec"] |= {"selector": {"volumeIDs": [*self.volumes.values()]}, "retention": {"keepLast": 9}}
+        # Only a consistency group advances together. This is the tag with which spec.group records one.
+        body["spec"]["template"]["spec"]["tags"] = {GROUP_TAG: "db"}
         self.source.apply(body)
         self.source.wait("vbp", "nightly", lambda it: it["status"].get("lastTrigger") == trigger, seconds=LIMIT_SECONDS)
         made = [

@@ -97,9 +97,12 @@ def _warnings(choice: RunChoice, request: RestoreRequest) -> Iterator[tuple[Iter
     for held in (each for each in choice.held_back if not each.needs_consent):
         yield held.names, Warned(PASSED_OVER, f"{held.message}. --mixed-runs selects the newest backup of each")
     other = "omit --mixed-runs, or " if request.mixed_runs else "" if request.same_run else "add --same-run, or "
+    remedy = f"For one complete run, {other}give an earlier --as-of"
+    if request.standby == "as-is":
+        remedy = "The standby has no other run; if the bank can be read, use --same-run instead of --standby as-is"
     for names in choice.related:
         backups = {name: choice.backups[name] for name in names if name not in refused}
-        found = [*consistency_warnings(backups, f"For one complete run, {other}give an earlier --as-of")]
+        found = [*consistency_warnings(backups, remedy)]
         missing = next((each.missing for each in backups.values() if each.missing), "")
         if (
             missing
