@@ -82,7 +82,8 @@ def needs_dry_run(data: ExistingData, request: RestoreRequest) -> bool:
     catalog = data.catalog
     if not catalog or any(each.problem or lineage.run_of(each.tags, each.backup_name) for each in catalog):
         return True
-    return data.is_restored and not excluded_by(data, request) and max(each.at for each in catalog) != data.snapshot_at
+    has_chosen_backup = not request.tag and max(each.at for each in catalog) == data.snapshot_at
+    return data.is_restored and not excluded_by(data, request) and not has_chosen_backup
 
 
 def conflict_of(
