@@ -12,6 +12,7 @@ from typing import Any
 import pytest
 import yaml
 
+from cinderbank.api.volume_restore import VolumeRestoreSpec
 from cinderbank.config import installed_version, load_settings
 from cinderbank.errors import Forbidden
 from cinderbank.kube.jobs import IDENTITY_VOLUME
@@ -29,7 +30,8 @@ REPOSITORY = "registry.example.org/cinderbank"
 IMAGE = f"{REPOSITORY}:{installed_version()}"
 _, WITH_HELM, WITH_KUBECTL, _, UNINSTALL = blocks("docs/getting-started.md")
 OUR_SET = re.compile(
-    r"cinderbank (init|backup|restore|rollback|retry|schedule|standby) [^`\n]*|--set (FIELD|target\.|transport=)"
+    r"cinderbank (init|backup|restore|rollback|retry|schedule|standby) [^`\n]*|--set FIELD"
+    rf"|--set ({'|'.join(VolumeRestoreSpec.model_json_schema()['properties'])})[.=]"
 )
 VALUES = sorted({each for text in DOCS for each in re.findall(r"--set ('[^']+'|[^\s`]+)", OUR_SET.sub("", text))})
 
