@@ -116,6 +116,13 @@ def one_command_protects_b(shop):
         assert _protected(other) == ["restored", "restored-2"]
 
 
+def a_volume_that_came_through_the_writable_bank_must_be_protected_too(shop):
+    with _after_the_runbook(shop) as other:
+        _protected(other)
+        other.runs("restore", "files", "--bank=main", "--site=site-a", "--yes", "--wait")
+        assert "No policy backs up these restored volumes" in other.runs(*PROTECT, code=1).text
+
+
 def b_is_protected_again_after_a_rollback(shop):
     with _after_the_runbook(shop) as other:
         _protected(other)

@@ -218,7 +218,7 @@ def _take_over(cluster: Cluster, model: Raw, arguments: argparse.Namespace) -> t
         raise InvalidSpec(
             f"{title(model)} is a point-in-time view of its bucket; create a new bank (docs/stolen-keys.md)"
         )
-    restores = init_failover.restores_from(cluster, arguments.failover_from, arguments.site)
+    restores = init_failover.restores_from(cluster, arguments.failover_from, arguments.site, arguments.bank)
     if (written := _write_bank(cluster, arguments.bank, arguments, model)) is None:
         return [], arguments.dry_run
     bank, credentials = written

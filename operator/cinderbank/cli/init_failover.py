@@ -30,14 +30,19 @@ START_SECONDS = 180.0
 """How long a policy may take to create the backups of a run."""
 
 
-def restores_from(cluster: Cluster, bank: str, site: str) -> list[Raw]:
-    """The restores that have made a volume from this BackupBank. Raises InvalidSpec if `site` is the lost site."""
+def restores_from(cluster: Cluster, bank: str, site: str, own_bank: str = "") -> list[Raw]:
+    """The restores that have made a volume from this BackupBank. Raises InvalidSpec if `site` is the lost site.
+
+    A second failover reads the other site's backups through `own_bank`, so those restores count too.
+    """
     found, restores = [], list(cluster.all(VOLUME_RESTORE))
     made_here = {VolumeRestore(raw).status.created_volume_id for raw in restores}
     for raw in restores:
         spec, resolved = VolumeRestore(raw).spec, VolumeRestore(raw).status.resolved
         makes_none = spec.dry_run or spec.drill or spec.standby is StandbyMode.UPDATE
-        if not resolved or resolved.bank_name != bank or makes_none or ClaimRestore(raw).is_given_up:
+        if not resolved or makes_none or ClaimRestore(raw).is_given_up:
+            continue
+        if resolved.bank_name != bank and (resolved.bank_name != own_bank or resolved.site == site):
             continue
         source = VolumeRestore(raw).status.source
         if resolved.site == site and not (source and source.id in made_here):
