@@ -5613,7 +5613,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 2f4e60209c8273e0
+    cinderbank.io/schema-hash: 62c25c444dace3a3
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -7167,8 +7167,8 @@ spec:
                           type: string
                           format: date-time
                         run:
-                          description: POLICY/TIME, set/NAME or batch/ID, or the ID of a backup that was
-                            made alone.
+                          description: POLICY/TIME, set/NAME, set/NAME#LEADER or batch/ID, or the ID of
+                            a backup that was made alone.
                           type: string
                           maxLength: 1024
                         originalRun:

@@ -139,6 +139,14 @@ def a_manual_set_records_its_size(shop):
     assert "third" not in _plan(shop, "files mail")[0].values()
 
 
+def sets_with_one_name_are_different_runs(shop):
+    for text, failing in (("third", None), ("fourth", "mail")):
+        _back_up(shop, text, failing, runs=0, policy="nightly")
+        shop.runs("backup files mail --set set.name=upgrade --set set.size=2 --wait", int(bool(failing)))
+        shop.site.run(4 * MINUTE)
+    assert _plan(shop, "files mail")[0] == {"files": "third", "mail": "third"}
+
+
 def one_backup_command_is_a_run_of_a_group(shop):
     _back_up(shop, "third", runs=0, policy="web")
     shop.runs("backup web-root web-data --wait")

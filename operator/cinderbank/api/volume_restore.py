@@ -174,7 +174,7 @@ class RunBackup(ApiModel):
     snapshot_at: Time = Field(alias="snapshotTime")
     """Time of the snapshot."""
     run: Word
-    """POLICY/TIME, set/NAME or batch/ID, or the ID of a backup that was made alone."""
+    """POLICY/TIME, set/NAME, set/NAME#LEADER or batch/ID, or the ID of a backup that was made alone."""
     original_run: Word
     """The run whose failed backups this one repeats, or else the same as run."""
     policy: Word = ""

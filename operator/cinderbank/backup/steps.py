@@ -23,7 +23,7 @@ from cinderbank.facts import (
     VolumeFacts,
     VolumeId,
 )
-from cinderbank.lineage import MAKER_TAGS
+from cinderbank.lineage import MAKER_TAGS, RUN_TAG, SET_LEADER_TAG, SET_SIZE_TAG
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.ports.ceph import RbdVolume
 from cinderbank.ports.jobs import BackupTransfer
@@ -228,6 +228,9 @@ class StartTransfer(Effect):
     def perform(self, o: BackupObserved, context: TickContext, memory: BackupMemory) -> BackupMemory:
         claimed = {} if memory.claim is None else to_tags(memory.claim, o.identity.namespace)
         of_set = {} if o.request.set is None else tags_of(o.request.set, known(memory.set), known(memory.backup_id))
+        is_manual_set = SET_SIZE_TAG in o.request.maker_tags and RUN_TAG not in o.request.maker_tags
+        if is_manual_set and memory.set and memory.set.together:
+            of_set[SET_LEADER_TAG] = memory.set.leader
         asked = {name: value for name, value in o.request.tags.items() if name not in MAKER_TAGS}
         context.transfers.start(
             BackupTransfer(

@@ -72,6 +72,8 @@ def membership_of(about: BackupDescription) -> Membership:
             size = set_size or int(bool(group) and not set_name and lineage.RUN_TAG in tags)
     elif set_name and (set_size or not server_id):
         size, group = set_size, "" if set_size == 1 else f"{run}/{namespace}"
+        if leader := tags.get(lineage.SET_LEADER_TAG):
+            run = original = f"{run}#{leader[:26]}"
     else:
         size = (size or 1) if lineage.BATCH_TAG in tags else 1
     group, volumes = (group, ()) if group or not server_id else (f"server/{server_id}", server_volumes)

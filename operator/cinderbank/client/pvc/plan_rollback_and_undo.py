@@ -87,9 +87,10 @@ def plan_rollback_to_backup(
     now.history.require_free(specs, None)
     plans = dry_run.plan(cluster, {it: replacing(spec, it, now.volumes.get(it, "")) for it, spec in specs.items()})
     if not any(each.problem for each in plans):
-        # The first backup is named, and a named backup does not record the namespace of its policy.
-        histories = {name: [replace(it, policy="") for it in own] for name, own in histories_of(plans).items()}
-        chosen = choose_backups({name: own[:1] for name, own in histories.items()}, Mode.ONE_RUN).backups
+        # The first backup is named, so its dry run reports neither the namespace of a policy nor the leader of a set.
+        newest = {name: own[0] for name, own in histories_of(plans).items()}
+        histories = {name: [replace(it, policy="", run=it.run.partition("#")[0])] for name, it in newest.items()}
+        chosen = choose_backups(histories, Mode.ONE_RUN).backups
         if not chosen:
             apart = [name for name, own in histories.items() if own[0].run != plans[0].history[0].run]
             raise InvalidSpec(
@@ -197,14 +198,17 @@ def _choose_run(
 ) -> list[Planned]:
     """Returns the plans for one run, and for those `idle` PVCs that it includes. Raises InvalidSpec (NoCommonRun)."""
     histories, labels = histories_of([*plans, *idle]), [each.label for each in plans]
+    failures: dict[str, str] = {}
 
     def read_older(names: Collection[str], until: datetime) -> bool:
         """A dry run reports only recent backups. Returns False if there are no older ones."""
         ends = {name: histories[name][-1].snapshot_at - timedelta(microseconds=1) for name in names}
-        older = histories_of(planner({name: min(end, until + _MAX_SNAPSHOT_SPREAD) for name, end in ends.items()}))
-        for name, more in older.items():
-            histories[name] += more
-        return bool(older)
+        older = planner({name: min(end, until + _MAX_SNAPSHOT_SPREAD) for name, end in ends.items()})
+        for each in older:
+            histories[each.label] += each.history
+            if each.problem and not each.history and each.problem.reason != "NoBackupFits":
+                failures[each.label] = f". The search for older backups of {each.label} failed: {each.problem.message}"
+        return any(each.history for each in older)
 
     mode = Mode.MIXED if request.mixed_runs else Mode.ONE_RUN
     for searches in count():
@@ -212,8 +216,9 @@ def _choose_run(
             break
         if searches == _MAX_SEARCHES or not read_older(labels, min(histories[it][0].snapshot_at for it in labels)):
             raise InvalidSpec(
-                f"{choice.held_back[0].message}. Add --mixed-runs to use the newest backup of each PVC, although they"
-                " may not be consistent; name fewer PVCs with --pvc; or search older backups with --as-of",
+                f"{choice.held_back[0].message}{next(iter(failures.values()), '')}. Add --mixed-runs to use the newest"
+                " backup of each PVC, although they may not be consistent; name fewer PVCs with --pvc; or search older"
+                " backups with --as-of",
                 reason=NO_COMMON_RUN,
             )
     run, until = choice.backups[labels[0]].run_key, last_snapshot_at(choice.backups.values())
