@@ -199,6 +199,13 @@ def recreated_pvcs_are_followed_only_after_a_confirmation(shop):
         site.runs("restore", *(each.volume.id for each in shop.disks), "--yes", "--wait")
         assert _contents(site) == _data("second")
 
+    def recreate_the_standby():
+        replaced = site.volumes()[1]
+        site.runs("delete", "standby/site-a", "--yes")
+        site.runs(*CREATE)
+        assert _contents(site) == [each.volume.content for each in shop.disks]
+        assert site.cloud.volumes[replaced.id].content == _data("second")[1]
+
     def check(disks):
         _as_in_version_0_4(site)
         shop.team.scale(0)
@@ -213,6 +220,7 @@ def recreated_pvcs_are_followed_only_after_a_confirmation(shop):
         site.run(20 * MINUTE)
         assert site.reason() == "StandbySourceReplaced" and _contents(site) == _data("second")
         in_fork(restore_new_volumes)
+        in_fork(recreate_the_standby)
         site.runs("restore", shop.disks[1].volume.id, "--dry-run")  # the catalog now lists the new volumes
         in_fork(partial(_gives, site, "second", AS_IS))
         assert "will overwrite" in _said(site, "standby", "--accept-new-volumes", "--yes", "--wait")

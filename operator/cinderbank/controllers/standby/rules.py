@@ -35,6 +35,7 @@ from cinderbank.controllers.standby.borrowers import Borrower
 from cinderbank.controllers.standby.progress import UNSUPPORTED_SECONDS, frozen, releasable, with_volume
 from cinderbank.controllers.standby.state import (
     CINDER_PATIENCE,
+    DATA_ORIGIN_TAG,
     DATA_TIME_TAG,
     HEARTBEAT_TAG,
     NAME_PREFIX,
@@ -128,7 +129,7 @@ def _leased(entry: StandbyVolume, lease: Lease, seen: Seen, *, is_paused: bool, 
 
 def adoptable(entry: StandbyVolume, seen: Seen) -> VolumeFacts | None:
     """The volume that an earlier or another VolumeStandby of this name has kept for the source, unless somebody may
-    have begun to use it, or its data is newer than the bank's."""
+    have begun to use it, or its data is newer than the bank's or unrelated to it."""
     target_at = known(entry.target).snapshot_at
     candidates = (
         each
@@ -137,6 +138,7 @@ def adoptable(entry: StandbyVolume, seen: Seen) -> VolumeFacts | None:
         and each.name.startswith(NAME_PREFIX)
         and STANDBY_TAG in each.metadata
         and (time_of(each.metadata.get(DATA_TIME_TAG)) or target_at) <= target_at
+        and each.metadata.get(DATA_ORIGIN_TAG, "") in ("", entry.origin_id)
         if each.metadata.get(OWNER_TAG)
         or (each.metadata.get(RETAINED_TAG), each.status) == (each.updated_at, "available")
     )
@@ -291,7 +293,8 @@ def _extend(entry: StandbyVolume, volume: VolumeFacts, restore: Borrower, seen: 
 def _lease(entry: StandbyVolume, volume: VolumeFacts, restore: Borrower, seen: Seen) -> Decision:
     if volume.metadata.get(LEASE_TAG) != restore.key.uid:
         data_time = kubernetes_time(known(restore.snapshot_at).replace(microsecond=0))
-        return entry, Tag(volume.id, {LEASE_TAG: restore.key.uid, DATA_TIME_TAG: data_time})
+        tags = {LEASE_TAG: restore.key.uid, DATA_TIME_TAG: data_time, DATA_ORIGIN_TAG: entry.origin_id or ""}
+        return entry, Tag(volume.id, tags)
     about = {
         "restore": restore.key.name,
         "uid": restore.key.uid,

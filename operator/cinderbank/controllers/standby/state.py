@@ -31,6 +31,8 @@ RETAINED_TAG = f"{STANDBY_TAG}-retained"
 """Cinder's `updated_at` when the owner let go of the volume. If it has changed since, the volume may be in use."""
 DATA_TIME_TAG = f"{STANDBY_TAG}-data-time"
 """Snapshot time of the last backup that a restore was allowed to write. It outlives the VolumeStandby."""
+DATA_ORIGIN_TAG = f"{STANDBY_TAG}-data-origin"
+"""ID of the first volume in the lineage of that backup."""
 NAME_PREFIX = "cinderbank-standby-"
 CINDER_PATIENCE = timedelta(minutes=10)
 """How long a handover waits for a snapshot, and when the status reports an unfinished request."""
