@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import argparse
 import re
-import signal
-import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from datetime import datetime
@@ -17,8 +15,8 @@ from cinderbank.bank.metadata.copy_ids import newest_copy
 from cinderbank.cli.bank_config.file import open_backup, open_bank
 from cinderbank.cli.bank_config.location import ClusterBank
 from cinderbank.cli.command import BANK, CLUSTER, SITE_NAME, Option, typed_by
-from cinderbank.cli.exit_codes import INTERRUPTED
 from cinderbank.cli.output.formats import say
+from cinderbank.cli.output.streams import cleanup_on_termination
 from cinderbank.cli.time_options import AS_OF_HELP, AT, read_as_of
 from cinderbank.client.catalog.from_bank import history_in_bank
 from cinderbank.errors import InvalidSpec, SourceGone
@@ -64,7 +62,7 @@ def one_backup(given: str, arguments: argparse.Namespace) -> Iterator[tuple[Stor
             place, site, given = from_cluster.backup_of(place, given)
     elif given.startswith(OBJECTS):
         raise InvalidSpec(f"{given} needs a cluster; without one, specify the volume or the backup ID")
-    with _ending_cleanly(), open_bank(place, writes=True, at=arguments.at) as bank:
+    with cleanup_on_termination(), open_bank(place, writes=True, at=arguments.at) as bank:
         if may_be_copy:
             given = newest_copy(bank.store, site, BackupId(given))
         elif not layout.is_backup_id(given):
@@ -127,15 +125,3 @@ def _claim_tags(
             f"several namespaces have that PVC; specify {' or '.join(f'{it}/{name}' for it in sorted(namespaces))}"
         )
     return {CLAIM_NAMESPACE_TAG: namespaces.pop(), CLAIM_NAME_TAG: name} if namespaces else None
-
-
-@contextmanager
-def _ending_cleanly() -> Iterator[None]:
-    numbers = [each for each in (signal.SIGTERM, signal.SIGHUP) if signal.getsignal(each) is signal.SIG_DFL]
-    for number in numbers:
-        signal.signal(number, lambda *_: sys.exit(INTERRUPTED))
-    try:
-        yield
-    finally:
-        for number in numbers:
-            signal.signal(number, signal.SIG_DFL)

@@ -3,16 +3,16 @@
 from __future__ import annotations
 
 import argparse
+import errno
 import io
-import os
 import tarfile
 import time
-from functools import partial
 
 from cinderbank.cli.cluster import cluster_of
 from cinderbank.cli.command import CLUSTER, OUTPUT, Option, options
 from cinderbank.cli.exit_codes import OK
-from cinderbank.cli.output.formats import print_json, say
+from cinderbank.cli.output.destination import Destination
+from cinderbank.cli.output.formats import json_text, say
 from cinderbank.client.diagnostics.support_bundle import collect
 
 
@@ -31,16 +31,17 @@ def support_bundle(arguments: argparse.Namespace) -> int:
       cinderbank support-bundle bundle.tar.gz -n shop
     """
     path = arguments.file or time.strftime("cinderbank-support-%Y%m%d-%H%M%S.tar.gz")
-    files = collect(cluster_of(arguments))
-    with open(path, "xb", opener=partial(os.open, mode=0o600)) as file, tarfile.open(None, "w:gz", file) as archive:
+    exists = FileExistsError(errno.EEXIST, "File exists; choose another name", path)
+    destination = Destination(path, if_exists=exists)
+    files, compressed = collect(cluster_of(arguments)), io.BytesIO()
+    with tarfile.open(None, "w:gz", compressed) as archive:
         for name, text in files.items():
             member, content = tarfile.TarInfo(f"cinderbank-support/{name}"), text.encode()
             member.size, member.mtime = len(content), int(time.time())
             archive.addfile(member, io.BytesIO(content))
+    destination.write([compressed.getvalue()])
     for line in files.get("missing.txt", "").splitlines():
         say(f"Skipped: {line}")
-    if arguments.output == "json":
-        print_json({"file": path, "members": list(files)})
-    else:
-        print(path)
+    result = json_text({"file": path, "members": list(files)}) if arguments.output == "json" else path
+    print(result, file=destination.messages)
     return OK

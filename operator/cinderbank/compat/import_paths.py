@@ -372,6 +372,7 @@ SPLIT: dict[str, tuple[str, ...]] = {
     "controllers.policy": ("controllers.policy.reconciler",),
     "controllers.policy.objects": ("controllers.policy.backup_presence",),
     "controllers.runs": ("controllers.runs.reconciler",),
+    "file_restore.extract": ("compat.file_output",),
     "kube.inventory": ("kube.objects", "kube.summaries"),
     "kube.objects": ("api.view",),
     "kube.pvc.client": ("kube.pvc.driver_options",),

@@ -26,13 +26,27 @@ _FOLDER = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW
 def require_free(path: Path) -> None:
     """Raises InvalidSpec (TargetExists)."""
     if os.path.lexists(path):
-        raise _exists(path)
+        raise target_exists(path)
 
 
-def _exists(path: Path) -> InvalidSpec:
+def target_exists(path: Path) -> InvalidSpec:
     return InvalidSpec(
         f"{shown(bytes(path))} exists, and is never overwritten; choose another destination", reason="TargetExists"
     )
+
+
+def temporary_name(path: Path) -> Path:
+    """Return a random name in the same directory, so that it cannot be the name of a user's file."""
+    return path.with_name(f".cinderbank-{secrets.token_hex(8)}.partial")
+
+
+def rename_without_replacing(source: Path, path: Path) -> None:
+    """Raises InvalidSpec (TargetExists), OSError."""
+    try:  # a rename alone would replace what has appeared meanwhile
+        path.mkdir(0o700) if _is_folder(source) else path.touch(0o600, exist_ok=False)
+    except FileExistsError:
+        raise target_exists(path) from None
+    source.replace(path)
 
 
 @contextmanager
@@ -40,14 +54,10 @@ def unfinished(path: Path) -> Iterator[Path]:
     """Yield a free name beside `path`. What the block creates there gets the name `path`, or is removed after an error.
     Raises InvalidSpec (TargetExists), OSError."""
     require_free(path)
-    aside = path.with_name(f".cinderbank-{secrets.token_hex(8)}.partial")
+    aside = temporary_name(path)
     try:
         yield aside
-        try:  # a rename alone would replace what has appeared meanwhile
-            path.mkdir(0o700) if _is_folder(aside) else path.touch(0o600, exist_ok=False)
-        except FileExistsError:
-            raise _exists(path) from None
-        aside.replace(path)
+        rename_without_replacing(aside, path)
     finally:
         if _is_folder(aside):
             _open_up(aside)
@@ -67,14 +77,6 @@ def _open_up(top: Path) -> None:
         for folder, names, _ in os.walk(top):
             for each in filter(_is_folder, (Path(folder, name) for name in names)):
                 each.chmod(0o700)
-
-
-def write_file(path: Path, pieces: Iterable[bytes]) -> None:
-    """Raises as `unfinished`."""
-    with unfinished(path) as aside, open(aside, "xb", opener=lambda name, flags: os.open(name, flags, 0o600)) as file:
-        file.writelines(pieces)
-        file.flush()
-        os.fsync(file.fileno())
 
 
 def write_tree(path: Path, members: Iterable[Member], on_skipped: Callable[[bytes], None]) -> None:

@@ -1,7 +1,8 @@
-"""Decides whether a directory may become a bank, and remembers at which paths this machine has seen one.
+"""Decides whether a directory may become a bank, and remembers the paths of banks and of their configuration files.
 
 The mount point of a missing disk is an empty directory. A new bank there would fill the system disk with backups that
-vanish from sight when the disk is mounted again.
+vanish from sight when the disk is mounted again. A new bank in the place of a missing configuration file would lack its
+bucket and its encryption keys.
 """
 
 from __future__ import annotations
@@ -18,13 +19,18 @@ from cinderbank.bank.store.interface import is_empty
 from cinderbank.errors import InvalidSpec
 from cinderbank.process import state_folder
 from cinderbank.stores import mounts
-from cinderbank.stores.filesystem import HEADERS, FilesystemStore, is_hidden, sync_directory, translated
+from cinderbank.stores.filesystem import HEADERS, TEMPORARY, FilesystemStore, is_hidden, sync_directory, translated
+from cinderbank.stores.host_lock import LOCK_FILE, RECORDS
+from cinderbank.stores.ownership import make_directories
 
 log = logging.getLogger(__name__)
 
 MOUNT_AREAS = (Path("/mnt"), Path("/media"), Path("/run/media"))
 """By convention, what is below these is on another disk."""
 _OF_A_BANK = frozenset(key.partition("/")[0] for key in (*HEADERS, *BANK_PREFIXES))
+_CONFIG_SUFFIXES = frozenset({".yaml", ".yml", ".json", ".conf", ".config", ".cfg", ".ini", ".toml"})
+_CONFIG_AREAS = ("/etc", "/usr/local/etc", "/run/secrets", "/var/run/secrets", "/run/credentials")
+_SEEN_BANKS, _SEEN_CONFIGS = "directories", "configuration-files"
 
 
 def absolute(path: Path) -> str:
@@ -43,6 +49,34 @@ def is_bank_or_empty(path: str) -> bool:
         return (names := _visible_names(path)) is not None and (not names or HEADERS[0] in names)
     except OSError:
         return False
+
+
+def reserved_paths(path: Path) -> list[Path]:
+    """Return the entries of a bank's directory that belong to the bank, whether or not they exist."""
+    return [path / name for name in (*sorted(_OF_A_BANK), TEMPORARY, LOCK_FILE, RECORDS)]
+
+
+def refuse_missing_config(path: str) -> None:
+    """Raise InvalidSpec if an absolute path that holds no bank stands for a configuration file."""
+    try:
+        names = _visible_names(path)
+    except OSError:  # `prepare` reports it
+        return
+    if _OF_A_BANK.intersection(names or ()):
+        return
+    was_config = any(map(os.path.exists, _records(path, _SEEN_CONFIGS)))
+    if was_config or _looks_like_config(path) or _looks_like_config(os.path.realpath(path)):
+        state = "No such file" if names is None else "it is a directory, such as Docker creates for a missing mount"
+        raise InvalidSpec(
+            f"bank configuration file {path}: {state}. Restore the file, or correct the path or the mount. To create an"
+            f" unencrypted directory bank there on purpose, name it as {Path(path).as_uri()}"
+        )
+
+
+def _looks_like_config(path: str) -> bool:
+    return bool(_CONFIG_SUFFIXES.intersection(Path(path.lower()).suffixes)) or any(
+        map(Path(path).is_relative_to, _CONFIG_AREAS)
+    )
 
 
 def prepare(store: FilesystemStore, *, creates: bool) -> None:
@@ -98,7 +132,7 @@ def _refusal(path: str, names: list[str] | None) -> str:
     real, mounted = Path(os.path.realpath(path)), mounts.read(mounts.MOUNTED)
     if names:
         return f"it has other files, such as {names[0]!r}. Correct the path; a new bank needs an empty directory"
-    seen = [str(each) for each in _records(path) if os.path.exists(each)]
+    seen = [str(each) for each in _records(path, _SEEN_BANKS) if os.path.exists(each)]
     # Another process may have created the bank, and its record, since the directory was read.
     if seen and not os.path.exists(os.path.join(path, HEADERS[0])):
         return (
@@ -128,21 +162,31 @@ def _no_bank(path: str, why: str) -> InvalidSpec:
 
 def remember(path: str) -> None:
     """Note that there is a bank at this path. Which one is not noted: removable disks take turns at one path."""
-    for record in _records(path):
-        try:
-            if not record.exists():
-                state_folder().mkdir(mode=0o700, parents=True, exist_ok=True)
-                record.parent.mkdir(exist_ok=True)
-                record.write_bytes(os.fsencode(path) + b"\n")
-        except OSError as error:
-            log.warning(
-                "%s cannot be written (%s), so a missing disk at %s may be mistaken for a new bank; set XDG_STATE_HOME",
-                *(record.parent, error.strerror, path),
-            )
-            return
+    try:
+        _write_records(path, _SEEN_BANKS)
+    except OSError as error:
+        log.warning(
+            "%s cannot be written (%s), so a missing disk at %s may be mistaken for a new bank; set XDG_STATE_HOME",
+            *(state_folder() / _SEEN_BANKS, error.strerror, path),
+        )
 
 
-def _records(path: str) -> list[Path]:
+def remember_config(path: Path) -> None:
+    """Note that this path is a configuration file, unless its name shows that or it is a pipe."""
+    if path.is_file() and not _looks_like_config(name := os.path.abspath(path)):
+        with suppress(OSError):  # a bank in S3 needs no writable home directory
+            _write_records(name, _SEEN_CONFIGS)
+
+
+def _write_records(path: str, kind: str) -> None:
+    for record in _records(path, kind):
+        make_directories(record.parent)  # sudo may have kept the user's HOME
+        if not record.exists():
+            with suppress(FileExistsError), record.open("xb") as file:
+                file.write(os.fsencode(path) + b"\n")
+
+
+def _records(path: str, kind: str) -> list[Path]:
     """One for the path as given, and one without symbolic links: a link may be on the missing disk, or lead to it."""
     names = {hashlib.sha256(os.fsencode(each)).hexdigest()[:16] for each in (path, os.path.realpath(path))}
-    return [state_folder() / "directories" / name for name in sorted(names)]
+    return [state_folder() / kind / name for name in sorted(names)]

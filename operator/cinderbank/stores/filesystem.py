@@ -24,6 +24,7 @@ from cinderbank.bank import layout
 from cinderbank.bank.store.interface import Body, DeleteFailure, Listed, Peeked, body_bytes
 from cinderbank.errors import CinderbankError, DataCorrupt, Forbidden, InvalidSpec, StoreFull, Unavailable
 from cinderbank.stores.host_lock import NO_ROOM, WRITERS, Host, HostLock
+from cinderbank.stores.ownership import match_bank_owner
 
 TEMPORARY = ".cinderbank.tmp"
 HEADERS = (layout.BANK, layout.second(layout.BANK))
@@ -228,7 +229,7 @@ class FilesystemStore:
             folder = self._descend(opened, [TEMPORARY], creates=True)[-1]
             temporary = f"{lock.writer}-{uuid.uuid4().hex}"
             opened.callback(_discard, temporary, folder)
-            _write(temporary, folder, body)
+            _write(temporary, folder, body, self._root)
             if self._has_links is None:
                 self._has_links = _can_link(temporary, folder)
             # A deletion removes the directories that it has emptied, also those that were just made for this file.
@@ -329,6 +330,8 @@ class FilesystemStore:
                 with suppress(FileExistsError):
                     os.mkdir(name, dir_fd=path[-1])
             path.append(_enter(opened, name, path[-1]))
+            if creates:  # also if it existed: its creator may have been killed before this step
+                match_bank_owner(path[-1], self._root)
         return path
 
     def _has_header(self) -> bool:
@@ -403,10 +406,11 @@ def _read(file: int, size_bytes: int) -> bytes:
     return body
 
 
-def _write(name: str, folder: int, body: Body) -> None:
+def _write(name: str, folder: int, body: Body, root: int) -> None:
     """Create a durable file. The pieces of the body are not copied."""
     file = os.open(name, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o666, dir_fd=folder)
     try:
+        match_bank_owner(file, root)
         for piece in body if isinstance(body, tuple) else (body,):
             rest = memoryview(piece)
             while rest.nbytes:

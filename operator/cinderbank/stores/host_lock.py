@@ -22,13 +22,14 @@ import socket
 import struct
 import threading
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from typing import NamedTuple
 from urllib.parse import quote
 
 from cinderbank.errors import Forbidden
 from cinderbank.stores import mounts
+from cinderbank.stores.ownership import match_bank_owner
 
 LOCK_FILE = ".cinderbank.lock"
 RECORDS = ".cinderbank.hosts"
@@ -79,6 +80,7 @@ class HostLock:
         self.writer = secrets.choice(WRITERS)
         self._file = os.open(LOCK_FILE, os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW, 0o666, dir_fd=root)
         try:
+            match_bank_owner(self._file, root)
             with self.exclusive():
                 self._join()
         except BaseException:
@@ -140,11 +142,17 @@ class HostLock:
         """Return True if the record of this host is new."""
         is_new = False
         try:
-            with suppress(FileExistsError):
-                os.mkdir(RECORDS, dir_fd=self._root)
-            with suppress(FileExistsError):
-                os.mkdir(f"{RECORDS}/{self._host.record}", dir_fd=self._root)
-                is_new = True
+            with ExitStack() as opened:
+                folder = self._root
+                for name in (RECORDS, self._host.record):
+                    with suppress(FileExistsError):
+                        os.mkdir(name, dir_fd=folder)
+                        is_new = name != RECORDS
+                    # Only root needs to read the directory, which may be another user's.
+                    access = os.O_PATH if os.geteuid() else os.O_RDONLY
+                    folder = os.open(name, access | os.O_DIRECTORY | os.O_NOFOLLOW, dir_fd=folder)
+                    opened.callback(os.close, folder)
+                    match_bank_owner(folder, self._root)
             self._is_recorded = True
         except OSError as error:
             if error.errno not in NO_ROOM or not self._host.shares_locks:  # a full disk needs deletions

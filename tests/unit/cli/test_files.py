@@ -133,6 +133,7 @@ def test_a_luks_container_is_refused_at_once(files, made):
         (["db", "/a", "--tar", "no/a.tar"], "does not exist"),
         (["db", "/a", "--to", "bank.yaml"], "not a directory"),
         (["db", "/a", "/b", "--to", "-"], "for one file"),
+        (["db", "/a", "/b", "--to", "/dev/stdout"], "for one file"),
     ],
 )
 def test_a_wrong_target_is_refused_before_anything_starts(files, s3, words, said):

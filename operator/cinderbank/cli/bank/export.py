@@ -7,17 +7,15 @@ from __future__ import annotations
 
 import argparse
 import hashlib
-import os
 import re
-import stat
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import Future
-from contextlib import contextmanager
+from contextlib import AbstractContextManager
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import Any, TextIO
 
 from cinderbank.api.run_status import shown_bytes
 from cinderbank.bank import layout
@@ -33,9 +31,10 @@ from cinderbank.bank.store.interface import Buffer
 from cinderbank.bank.store.parallel import ChunkPool, lines_of
 from cinderbank.cli.backup_lookup import newest_backup
 from cinderbank.cli.bank.arguments import DEFAULT_WORKERS, SITE, WORKERS, volume_id
-from cinderbank.cli.bank_config.file import open_backup, open_bank, way_out_of_damage
+from cinderbank.cli.bank_config.file import open_backup, open_store, opened_bank, way_out_of_damage
 from cinderbank.cli.command import BANK_AND_OUTPUT, Option, options, text
 from cinderbank.cli.exit_codes import DAMAGED, OK
+from cinderbank.cli.output.destination import Destination, Sink
 from cinderbank.cli.output.formats import Bar, json_text
 from cinderbank.cli.time_options import AT
 from cinderbank.errors import Conflict, DataCorrupt, InvalidSpec, SourceGone
@@ -83,13 +82,15 @@ def export(arguments: argparse.Namespace) -> int:
       cinderbank bank export db - | zstd > db.raw.zst
       cinderbank bank export 01JD8X4V7Q2M5N9R3T6W0YZABC db.raw --salvage
     """
-    with open_bank(arguments.bank, writes=True, at=vars(arguments).get("at")) as bank:
+    with open_store(arguments.bank) as (file, store):
+        destination = _destination(arguments.file, arguments.overwrite, file.local_paths())
+        bank = opened_bank(file, store, writes=True, creates=False, at=vars(arguments).get("at"))
         if not layout.is_backup_id(arguments.backup):
             if arguments.salvage:  # a search passes over damaged backups
                 raise InvalidSpec(f"--salvage needs a backup ID (26 letters and digits), not {arguments.backup!r}")
             arguments.site, arguments.backup = _newest(bank, arguments.backup, arguments.site)
             print(f"The newest backup is {arguments.backup} of site {arguments.site}.", file=sys.stderr)
-        return (_salvage if arguments.salvage else _export)(bank, arguments)
+        return (_salvage if arguments.salvage else _export)(bank, destination, arguments)
 
 
 def _newest(bank: StoredBank, given: str, site: str | None) -> tuple[str, BackupId]:
@@ -105,13 +106,13 @@ def _newest(bank: StoredBank, given: str, site: str | None) -> tuple[str, Backup
         raise
 
 
-def _export(bank: StoredBank, arguments: argparse.Namespace) -> int:
+def _export(bank: StoredBank, destination: Destination, arguments: argparse.Namespace) -> int:
     backup = open_backup(bank, arguments.backup, arguments.site)
     about = backup.manifest.description
 
     with (
+        destination.open(about.size_bytes) as sink,
         bank.pinned(partial(bank.pin, about.site, about.backup_id)),
-        open_sink(arguments.file, about.size_bytes, arguments.overwrite) as sink,
         Bar() as bar,
         way_out_of_damage(about.site, about.backup_id),
     ):
@@ -120,11 +121,11 @@ def _export(bank: StoredBank, arguments: argparse.Namespace) -> int:
         )
         export.write_all(lambda done: bar.tell_bytes(done, about.size_bytes))
         sink.keep()
-    _tell(arguments, about.size_bytes, about, None)
+    _tell(destination.messages, arguments, about.size_bytes, about, None)
     return OK
 
 
-def _salvage(bank: StoredBank, arguments: argparse.Namespace) -> int:
+def _salvage(bank: StoredBank, destination: Destination, arguments: argparse.Namespace) -> int:
     left = find_traces_anywhere(bank.store, arguments.backup, arguments.site)
     if left.volume_id is None:
         left = replace(left, volume_id=arguments.volume or _volume(bank, left))
@@ -132,12 +133,12 @@ def _salvage(bank: StoredBank, arguments: argparse.Namespace) -> int:
     with bank.pinned(partial(bank.pin_remains, BaseRef(left.site, left.backup_id, left.volume_id))):
         remains = BackupSalvage(bank.store, left, bank.keys)
         size_bytes = remains.geometry.size_bytes
-        with open_sink(arguments.file, size_bytes, arguments.overwrite) as sink, Bar() as bar:
+        with destination.open(size_bytes) as sink, Bar() as bar:
             salvage = Salvage(remains, sink, arguments.workers or _flight_of_remains(bank, remains))
             salvage.write_all(lambda done: bar.tell_bytes(done, size_bytes))
             sink.keep()
     about = None if remains.manifest is None else remains.manifest.description
-    _tell(arguments, size_bytes, about, salvage)
+    _tell(destination.messages, arguments, size_bytes, about, salvage)
     return DAMAGED if salvage.lost or salvage.unproven else OK
 
 
@@ -162,10 +163,13 @@ def _volume(bank: StoredBank, left: FoundSession) -> VolumeId | None:
 
 
 def _tell(
-    arguments: argparse.Namespace, size_bytes: int, about: BackupDescription | None, salvage: Salvage | None
+    out: TextIO,
+    arguments: argparse.Namespace,
+    size_bytes: int,
+    about: BackupDescription | None,
+    salvage: Salvage | None,
 ) -> None:
-    # With "-" stdout is the content of the volume, so messages go to stderr.
-    say = partial(print, file=sys.stderr if arguments.file == "-" else sys.stdout)
+    say = partial(print, file=out)
     lost = [] if salvage is None else salvage.bytes_of(salvage.lost)
     unproven = [] if salvage is None else salvage.bytes_of(salvage.unproven)
     problems = [] if salvage is None else salvage.problems
@@ -210,83 +214,14 @@ def _told_ranges(ranges: list[tuple[int, int]]) -> list[dict[str, int]]:
     return [{"first": first, "last": last} for first, last in ranges[:MAX_TOLD_RANGES]]
 
 
-# --- where the bytes go --------------------------------------------------------------------------
-
-_ZEROS = bytes(1 << 20)
-
-
-class Sink:
-    """Writes the bytes of the volume, in order and including zeros, to a pipe, a device or an existing file.
-
-    Raises OSError.
-    """
-
-    def __init__(self, descriptor: int, sync: bool) -> None:
-        self._descriptor = descriptor
-        self._sync = sync
-
-    def write(self, plain: Buffer) -> None:
-        rest = memoryview(plain)
-        while rest:
-            rest = rest[os.write(self._descriptor, rest) :]
-
-    def zeros(self, count: int) -> None:
-        for first in range(0, count, len(_ZEROS)):
-            self.write(memoryview(_ZEROS)[: count - first])
-
-    def keep(self) -> None:
-        """Complete the file. Without this call a new file is deleted again."""
-        if self._sync:
-            os.fsync(self._descriptor)
+def _destination(name: str, overwrite: bool, protected: Iterable[Path] = ()) -> Destination:
+    exists = InvalidSpec(f"{name} exists; use --overwrite to overwrite it")
+    return Destination(name, if_exists=None if overwrite else exists, protected=protected)
 
 
-class _NewFile(Sink):
-    """A new file: it has another name until `keep` is called, and is sparse."""
-
-    def __init__(self, descriptor: int, partial: Path, target: Path, size_bytes: int) -> None:
-        super().__init__(descriptor, sync=True)
-        self._partial, self._target = partial, target
-        os.ftruncate(descriptor, size_bytes)
-
-    def zeros(self, count: int) -> None:
-        os.lseek(self._descriptor, count, os.SEEK_CUR)
-
-    def keep(self) -> None:
-        super().keep()
-        self._partial.replace(self._target)
-
-
-@contextmanager
-def open_sink(name: str, size_bytes: int, overwrite: bool) -> Iterator[Sink]:
-    """Open the target. Raises InvalidSpec when it exists and may not be overwritten, or is a terminal."""
-    if name == "-":
-        if sys.stdout.isatty():
-            raise InvalidSpec("stdout is a terminal: redirect it, or name a file")
-        sys.stdout.flush()
-        yield Sink(sys.stdout.fileno(), sync=False)
-        return
-    target = Path(name)
-    try:
-        mode = target.stat().st_mode
-    except FileNotFoundError:
-        mode = 0
-    if mode and not overwrite:
-        raise InvalidSpec(f"{target} exists; use --overwrite to overwrite it")
-    if mode and not stat.S_ISREG(mode):
-        # A device or a FIFO keeps its name. A device may contain other data, so zeros are written.
-        descriptor = os.open(target, os.O_WRONLY)
-        try:
-            yield Sink(descriptor, sync=stat.S_ISBLK(mode))
-        finally:
-            os.close(descriptor)
-        return
-    unfinished = target.with_name(f"{target.name}.partial")
-    descriptor = os.open(unfinished, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
-    try:
-        yield _NewFile(descriptor, unfinished, target, size_bytes)
-    finally:
-        os.close(descriptor)
-        unfinished.unlink(missing_ok=True)
+def open_sink(name: str, size_bytes: int, overwrite: bool) -> AbstractContextManager[Sink]:
+    """Open the target of an `Export`, for scripts. Raises as `Destination` and its `open`."""
+    return _destination(name, overwrite).open(size_bytes)
 
 
 # --- the bytes in order --------------------------------------------------------------------------

@@ -115,7 +115,7 @@ class BankFile(BaseModel):
     at: datetime | None = None
     server_side_encryption: _ServerSideEncryption | None = None
     storage_class: str = ""
-    _folder: Path = PrivateAttr(default=Path())
+    _source: Path | None = PrivateAttr(default=None)
     _contents: Mapping[str, bytes] = PrivateAttr(default_factory=dict)
     _origin: str = PrivateAttr(default="bank configuration file")
     _reread: Callable[[], S3Credentials] | None = PrivateAttr(default=None)
@@ -183,7 +183,10 @@ class BankFile(BaseModel):
                 why += "; a bank configuration file needs endpoint and bucket, or directory"
             where = [str(part)[:80] for part in problem["loc"]]
             raise InvalidSpec(": ".join((origin, *where, why))) from None
-        found._folder = place.parent if isinstance(place, Path) else Path()
+        if isinstance(place, Path):
+            found._source = place
+        elif found.directory == place:  # unlike a URL, a plain path does not say that it means a directory
+            directories.refuse_missing_config(directories.absolute(found._path(place)))
         return found
 
     def holding(
@@ -195,7 +198,19 @@ class BankFile(BaseModel):
         return self
 
     def _path(self, name: str) -> Path:
-        return self._folder / os.path.expanduser(name)
+        return (self._source.parent if self._source else Path()) / os.path.expanduser(name)
+
+    def local_paths(self) -> list[Path]:
+        """Return what the bank needs on this machine: this file, the files that it names, and any stored objects."""
+        token_file = self.web_identity.token_file if self.web_identity else None
+        credentials = (self.access_key_id_file, self.secret_access_key_file, self.session_token_file, token_file)
+        names = (*self.key_files, *credentials, self.ca_file)
+        paths = [self._path(name) for name in names if name and name not in self._contents]
+        if self._source:
+            paths.append(self._source)
+        if self.directory is not None:
+            paths += directories.reserved_paths(self._path(self.directory))
+        return paths
 
     def _bytes(self, name: str, field: str) -> bytes:
         if name in self._contents:
@@ -294,6 +309,8 @@ class BankFile(BaseModel):
     def store(self) -> Store:
         """Return the store of the bank. It reads its S3 keys again when they are refused. Raises InvalidSpec
         (CredentialsMissing)."""
+        if self._source:
+            directories.remember_config(self._source)
         return opening.open_store(self._config(with_credentials=True), Renewal(self._reread or self._credentials))
 
     def for_job(self, bank: StoredBank) -> BankConfig:

@@ -16,10 +16,10 @@ from cinderbank.cli.command import OUTPUT, Option, options
 from cinderbank.cli.exit_codes import OK
 from cinderbank.cli.files.arguments import SOURCE, mount, open_volume, source_and_paths
 from cinderbank.cli.output import formats
-from cinderbank.cli.output.streams import stdout_required
+from cinderbank.cli.output.destination import Destination, is_stdout
 from cinderbank.errors import InvalidSpec
 from cinderbank.file_restore.archive import Member, as_tar, shown
-from cinderbank.file_restore.extract import require_free, write_file, write_tree
+from cinderbank.file_restore.extract import require_free, target_exists, write_tree
 from cinderbank.file_restore.filesystems import top_name
 
 MOST_TOLD = 20
@@ -56,8 +56,8 @@ def get(arguments: argparse.Namespace) -> int:
       cinderbank files get web / --tar - | zstd > web.tar.zst
     """
     source, paths = source_and_paths(arguments)
-    _check_target(arguments, paths)
-    is_piped, skipped = "-" in (arguments.to, arguments.tar), list[bytes]()
+    destination = _check_target(arguments, paths)
+    is_piped, skipped = is_stdout(arguments.tar or arguments.to), list[bytes]()
     with open_volume(source, arguments) as (volume, backup_id), formats.Bar() as bar:
         mount(volume, arguments)
         found = [(path, file, top_name(path, backup_id)) for path, file in map(volume.find, paths)]
@@ -65,14 +65,13 @@ def get(arguments: argparse.Namespace) -> int:
             raise InvalidSpec(f"two paths end in {shown(twice[0])}; fetch them into different places")
         tally = _Tally(bar, sum(volume.used_bytes(path, file) for path, file, _ in found) if sys.stderr.isatty() else 0)
         streams = (tally.counted(volume.members(*each)) for each in found)
-        if arguments.to == "-":
+        if destination and not arguments.tar:
             if (kind := found[0][1].kind) != "file":
                 raise InvalidSpec(f"--to - is for one file, and {shown(found[0][0])} is a {kind}; use --tar -")
-            _print(piece for member in next(streams) for piece in member.content)
+            destination.write(piece for member in next(streams) for piece in member.content)
             written = []
-        elif arguments.tar:
-            archive = as_tar(chain.from_iterable(streams))
-            _print(archive) if is_piped else write_file(Path(arguments.tar), archive)
+        elif destination:
+            destination.write(as_tar(chain.from_iterable(streams)))
             written = [Path(arguments.tar)]
         else:
             written = [Path(arguments.to, os.fsdecode(top)) for *_, top in found]
@@ -96,32 +95,26 @@ def get(arguments: argparse.Namespace) -> int:
     return OK
 
 
-def _check_target(arguments: argparse.Namespace, paths: list[bytes]) -> None:
-    """Refuses what can be seen before libguestfs has started."""
+def _check_target(arguments: argparse.Namespace, paths: list[bytes]) -> Destination | None:
+    """Check the target before libguestfs starts. Returns None for an extraction into a directory."""
     if not paths:
         raise InvalidSpec(
             "name the files or directories to fetch, such as /etc/fstab; `cinderbank files list` lists them"
         )
-    if arguments.tar == "-" and sys.stdout.isatty():
-        raise InvalidSpec("stdout is a terminal: redirect it, or name a file")
-    if arguments.to == "-" and len(paths) > 1:
-        raise InvalidSpec("--to - is for one file; use --tar - for several")
-    if arguments.tar not in (None, "-"):
-        require_free(Path(arguments.tar))
-        if not Path(arguments.tar).parent.is_dir():
-            raise InvalidSpec(f"--tar: the directory of {arguments.tar} does not exist")
-    elif arguments.tar is None and arguments.to != "-":
-        if os.path.lexists(arguments.to) and not os.path.isdir(arguments.to):
-            raise InvalidSpec(f"--to {arguments.to} is not a directory; each file keeps its own name")
-        for name in set(map(basename, paths)) - {b"", b".", b".."}:
-            require_free(Path(arguments.to, os.fsdecode(name)))
-
-
-def _print(pieces: Iterable[bytes]) -> None:
-    with stdout_required():
-        sys.stdout.flush()
-        sys.stdout.buffer.writelines(pieces)
-        sys.stdout.buffer.flush()
+    if arguments.tar is not None:
+        try:
+            return Destination(arguments.tar, if_exists=target_exists(Path(arguments.tar)))
+        except OSError as error:
+            raise InvalidSpec(f"--tar {arguments.tar}: {error.strerror}") from error
+    if is_stdout(arguments.to):
+        if len(paths) > 1:
+            raise InvalidSpec("--to - is for one file; use --tar - for several")
+        return Destination(arguments.to, if_exists=None, is_text=True)
+    if os.path.lexists(arguments.to) and not os.path.isdir(arguments.to):
+        raise InvalidSpec(f"--to {arguments.to} is not a directory; each file keeps its own name")
+    for name in set(map(basename, paths)) - {b"", b".", b".."}:
+        require_free(Path(arguments.to, os.fsdecode(name)))
+    return None
 
 
 class _Tally:

@@ -15,6 +15,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from typing import Any, TextIO
 
+from cinderbank.cli.exit_codes import INTERRUPTED
+
 
 class _Descriptor(io.RawIOBase):
     """Writes to a file descriptor, which it never closes."""
@@ -94,6 +96,20 @@ def hangup_ignored() -> Iterator[None]:
         yield
     finally:
         signal.signal(signal.SIGHUP, signal.SIG_DFL)
+
+
+@contextmanager
+def cleanup_on_termination() -> Iterator[None]:
+    """Within the block, SIGTERM and SIGHUP raise SystemExit, so that temporary files and pins are deleted."""
+    wanted = (signal.SIGTERM, signal.SIGHUP) if threading.current_thread() is threading.main_thread() else ()
+    numbers = [each for each in wanted if signal.getsignal(each) is signal.SIG_DFL]
+    for number in numbers:
+        signal.signal(number, lambda *_: sys.exit(INTERRUPTED))
+    try:
+        yield
+    finally:
+        for number in numbers:
+            signal.signal(number, signal.SIG_DFL)
 
 
 def _occupy_closed_descriptors() -> None:

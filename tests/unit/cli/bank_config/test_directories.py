@@ -139,6 +139,48 @@ def test_what_does_not_become_a_bank(create, command, tmp_path, place, code, sai
     assert sorted(os.listdir(tmp_path)) == before
 
 
+@pytest.mark.parametrize("name", ["bank.yaml", "bank.YML", "bank.json", "bank.conf", "bank.yaml.prod"])
+def test_a_directory_in_place_of_a_configuration_file_stays_empty(command, monkeypatch, name):
+    Path(name).mkdir()
+    Path("link").symlink_to(name)
+    Path("disk").write_bytes(CONTENT)
+    for place in (name, f"~/{name}/", "./link"):
+        assert "is a directory" in command(f"bank import disk --name db --bank {place}", 64)
+        command(f"bank copy {BACKUP} --from ./source --to {place}", 64)
+        monkeypatch.setenv("CINDERBANK_BANK_FILE", place)
+        command("bank import disk --name db", 64)
+    assert os.listdir(name) == []
+
+
+def test_a_backup_needs_its_configuration_file(run, bank_file):
+    bank_file.unlink()
+    bank_file.mkdir()
+    assert "is a directory" in run("backup v0", 64).err
+    assert os.listdir(bank_file) == []
+
+
+@pytest.mark.parametrize("replace", [lambda path: None, Path.mkdir, lambda path: path.symlink_to("away")])
+def test_a_former_configuration_file_does_not_become_a_bank(command, create, tmp_path, replace):
+    (path := tmp_path / "nightly").write_text("directory: source\n")
+    command("bank ls --bank nightly")
+    path.unlink()
+    replace(path)
+    before = set(tmp_path.rglob("*"))
+    assert f"configuration file {path}" in create(str(path), 64)
+    assert not {each for each in set(tmp_path.rglob("*")) - before if "source" not in each.parts}
+
+
+@pytest.mark.parametrize("path", ["/etc/no-such-bank", "/run/secrets/no-such-bank"])
+def test_usual_places_of_configuration_files_need_no_local_state(command, path):
+    assert f"configuration file {path}" in command(f"bank ls --bank {path}", 64)
+
+
+def test_a_url_creates_a_bank_under_any_name(create, command):
+    Path("bank.conf").mkdir()
+    create(create("./bank.conf", 64).split()[-1])
+    assert BACKUP in command("bank ls --bank ./bank.conf")
+
+
 def test_no_bank_is_created_where_a_disk_should_be(create, tmp_path, monkeypatch):
     for folder in ("usb", "mnt/disk"):
         (tmp_path / folder).mkdir(parents=True)

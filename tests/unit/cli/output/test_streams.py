@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gzip
 import json
 import os
 import pty
@@ -247,6 +248,16 @@ def test_a_closed_pipe_stops_no_backup_and_hides_no_damage(world):
 def test_a_reader_that_has_ended_is_no_success_and_gets_no_message(world, words):
     code, _, err = ended(words.format(**world.names), without_reader(1))
     assert code == 74 and "cinderbank" not in err
+
+
+def test_a_support_bundle_goes_to_stdout_and_overwrites_nothing(world):
+    def redirect():
+        os.dup2(os.open("piped", os.O_WRONLY | os.O_CREAT), 1)
+
+    code, _, said = ended(f"support-bundle /dev/fd/1 -o json {CLUSTER}", redirect)
+    assert code == 0 and '"members"' in said
+    assert ended(f"support-bundle piped {CLUSTER}")[0] == 74
+    assert b"cinderbank-support/" in gzip.decompress(Path("piped").read_bytes())
 
 
 def test_a_closed_stdout_cannot_be_reopened_as_a_target(world):

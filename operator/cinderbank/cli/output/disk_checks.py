@@ -1,0 +1,55 @@
+"""Refuses to overwrite a block device or a disk image that is in use, and a device that cannot hold the data."""
+
+from __future__ import annotations
+
+import errno
+import fcntl
+import os
+import sys
+from contextlib import ExitStack, suppress
+from pathlib import Path
+
+from cinderbank.errors import InvalidSpec
+
+_BLKROGET = 0x125E
+
+
+def claim_device(stack: ExitStack, path: str, size_bytes: int) -> int:
+    """Open a block device for writing. Nobody can mount it until `stack` closes. Raises InvalidSpec, OSError."""
+    try:
+        # Linux refuses O_EXCL if the device, one of its partitions or the disk that contains it has a holder.
+        descriptor = os.open(path, os.O_WRONLY | os.O_EXCL)
+    except OSError as error:
+        if error.errno != errno.EBUSY:
+            raise
+        raise _in_use(path, "a mount, swap, LVM, RAID or a program, possibly through a partition (see lsblk)") from None
+    stack.callback(os.close, descriptor)
+    require_unused(path)
+    if sys.platform == "linux":
+        with suppress(OSError):
+            if any(fcntl.ioctl(descriptor, _BLKROGET, bytes(4))):
+                raise InvalidSpec(f"{path} is read-only; make it writable, or name another device")
+        if (capacity_bytes := os.lseek(descriptor, 0, os.SEEK_END)) < size_bytes:
+            raise InvalidSpec(
+                f"{path} is too small: it has {capacity_bytes} bytes, and the backup has {size_bytes}; name a larger device",
+                reason="TargetTooSmall",
+            )
+        os.lseek(descriptor, 0, os.SEEK_SET)
+    return descriptor
+
+
+def require_unused(path: str) -> None:
+    """Raise InvalidSpec if a loop device or QEMU uses a file or device. Neither of them opens it exclusively."""
+    for record in Path("/sys/block").glob("loop*/loop/backing_file"):
+        with suppress(OSError):
+            if os.path.samefile(record.read_bytes().removesuffix(b"\n"), path):
+                raise _in_use(path, f"/dev/{record.parents[1].name}")
+    with suppress(OSError), open(path, "r+b", buffering=0) as file:
+        try:
+            fcntl.lockf(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            raise _in_use(path, "a program that has locked it, such as a virtual machine (see lslocks)") from None
+
+
+def _in_use(path: str, user: str) -> InvalidSpec:
+    return InvalidSpec(f"{path} is in use by {user}; release it, or name another target", reason="TargetInUse")
