@@ -33,6 +33,8 @@ from cinderbank.model import (
 )
 from cinderbank.restore.standby_state import StandbyMode
 
+__all__ = ["VolumeStandbySpec", "VolumeStandbyStatus"]
+
 MOST_VOLUMES = 256
 _ANEW = "create another VolumeStandby instead"
 _Names = Annotated[tuple[SourceName, ...], Field(max_length=MOST_VOLUMES)]

@@ -14,6 +14,7 @@ from pkgutil import resolve_name
 
 import pytest
 
+from cinderbank.api.kinds import RESOURCES
 from cinderbank.cli import registry
 from cinderbank.cli.command import expand_abbreviations, flattened
 from cinderbank.cli.help_cache import cached_help
@@ -134,11 +135,12 @@ def test_a_new_python_name_is_public_only_if_all_lists_it(tmp_path, version, pub
     assert re.findall(r"cinderbank:([\w.]+)", printed) == public
 
 
-def test_the_reference_recommends_only_released_names_and_its_script_works(capsys):
+def test_the_reference_recommends_only_public_names_and_its_script_works(capsys):
     page = (ROOT / "docs/reference/python.md").read_text()
     rows = re.findall(r"^\| `(\S+)` \| (.+?) \|", page, re.M)
     recommended = {f"python {module}:{name}" for module, names in rows for name in re.findall(r"\w+", names)}
-    assert recommended
-    assert recommended - {each.partition("(")[0] for each in RELEASED} == set()
+    listed = {f"python {module}:{name}" for module, _ in rows for name in vars(resolve_name(module)).get("__all__", ())}
+    assert all(f"`{each.kind}Spec`" in page and f"`{each.kind}Status`" in page for each in RESOURCES)
+    assert recommended - listed - {each.partition("(")[0] for each in RELEASED} == set()
     exec(re.search(r"```python\n(.+?)```", page, re.S)[1], {})
     assert "spec.source.volumeID" in capsys.readouterr().out
