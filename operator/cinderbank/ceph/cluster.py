@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import errno
+from bisect import bisect_left
 from collections.abc import Iterator
 from contextlib import contextmanager
 from ctypes import byref, c_void_p
@@ -71,10 +72,30 @@ def connect(access: CephAccess) -> Iterator[c_void_p]:
 def _configure(cluster: c_void_p, access: CephAccess) -> None:
     for name, value in {**_OVERRIDES, "key": access.key}.items():
         call("rados_conf_set", cluster, name.encode(), value.encode())
-    # Of two values in one section, Ceph takes the later one.
+    if not _load_conf(cluster, access.conf):
+        # librados reports the position only to its log, so look for the shortest beginning that it rejects.
+        lines = [f"{line}\n" for line in access.conf.split("\n")]
+        number = bisect_left(range(len(lines)), True, key=lambda end: not _load_conf(cluster, "".join(lines[:end])))
+        raise Unsupported(  # without the text of the line, which may contain a key
+            f"cannot connect to Ceph cluster {access.name}: line {number} of its ceph.conf has a syntax error; write"
+            " `name = value`, `# comment` or an unindented `[section]`, or create the file with"
+            " `ceph config generate-minimal-conf`",
+            reason=CEPH_UNUSABLE,
+        )
+
+
+def _load_conf(cluster: c_void_p, text: str) -> bool:
+    """Return False if Ceph cannot parse the text."""
+    # Of two values in one section, Ceph takes the later one. The empty line ends a line that a backslash continues.
     defaults = "".join(f"{name} = {seconds}\n" for name, seconds in _TIMEOUTS_SECONDS.items())
-    with secret_files({"ceph.conf": f"[global]\n{defaults}{access.conf}".encode()}) as folder:
-        call("rados_conf_read_file", cluster, bytes(folder / "ceph.conf"))
+    with secret_files({"ceph.conf": f"[global]\n{defaults}{text}\n".encode()}) as folder:
+        try:
+            call("rados_conf_read_file", cluster, bytes(folder / "ceph.conf"))
+        except OSError as error:
+            if error.errno != errno.EINVAL:
+                raise
+            return False
+    return True
 
 
 @contextmanager

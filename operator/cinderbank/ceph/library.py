@@ -12,6 +12,8 @@ from typing import Any
 from cinderbank.errors import Unsupported
 from cinderbank.ports.ceph import CEPH_UNUSABLE
 
+TEXT_BYTES = 4096
+
 
 class ImageInfo(Structure):
     """rbd_image_info_t"""
@@ -46,6 +48,12 @@ class SnapshotSpec(Structure):
     _fields_ = (("id", c_uint64), ("namespace_type", c_int), ("name", c_char_p))
 
 
+class MirrorInfo(Structure):
+    """rbd_mirror_image_info_t"""
+
+    _fields_ = (("global_id", c_char_p), ("state", c_int), ("primary", c_bool))
+
+
 class Watcher(Structure):
     """rbd_image_watcher_t"""
 
@@ -69,6 +77,8 @@ _SIGNATURES: dict[str, tuple[Any, ...]] = {
     "rados_ioctx_snap_set_read": (None, c_void_p, c_uint64),
     "rados_exec": (c_int, c_void_p, c_char_p, c_char_p, c_char_p, c_char_p, c_size_t, c_char_p, c_size_t),
     "rados_remove": (c_int, c_void_p, c_char_p),
+    "rados_notify2": (c_int, c_void_p, c_char_p, c_char_p, c_int, c_uint64, c_void_p, c_void_p),
+    "rados_buffer_free": (None, c_void_p),
     "rados_aio_create_completion2": (c_int, c_void_p, c_void_p, c_void_p),
     "rados_aio_stat": (c_int, c_void_p, c_char_p, c_void_p, c_void_p, c_void_p),
     "rados_aio_wait_for_complete": (c_int, c_void_p),
@@ -89,6 +99,8 @@ _SIGNATURES: dict[str, tuple[Any, ...]] = {
     "rbd_linked_image_spec_cleanup": (None, c_void_p),
     "rbd_snap_spec_cleanup": (None, c_void_p),
     "rbd_snap_get_id": (c_int, c_void_p, c_char_p, c_void_p),
+    "rbd_mirror_image_get_info": (c_int, c_void_p, c_void_p, c_size_t),
+    "rbd_mirror_image_get_info_cleanup": (None, c_void_p),
     "rbd_read2": (c_ssize_t, c_void_p, c_uint64, c_size_t, c_void_p, c_int),
     "rbd_write2": (c_ssize_t, c_void_p, c_uint64, c_size_t, c_void_p, c_int),
     "rbd_flush": (c_int, c_void_p),
@@ -122,3 +134,10 @@ def call(name: str, *arguments: object) -> int:
     if result < 0:
         raise OSError(-result, os.strerror(-result))
     return result
+
+
+def call_for_text(name: str, handle: c_void_p) -> str:
+    """Call a function that fills a buffer with a string. Raises as `call`."""
+    text = ctypes.create_string_buffer(TEXT_BYTES)
+    call(name, handle, text, TEXT_BYTES)
+    return text.value.decode()

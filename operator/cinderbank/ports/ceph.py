@@ -30,6 +30,8 @@ class CephAccess:
     key: str = field(repr=False)
     pools: tuple[str, ...]
     """The pools in which Cinder keeps volumes."""
+    is_search_only: bool = False
+    """True if a job that writes may only check that this cluster has no image of the same name."""
 
 
 CephKeys = Callable[[bool], tuple[CephAccess, ...]]

@@ -42,6 +42,15 @@ class Pools:
         assert not error, error
         return result
 
+    @contextmanager
+    def another_client(self) -> Iterator[Pools]:
+        """The same pools with a second process for `admin`."""
+        with subprocess.Popen(self.process.args, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
+            try:
+                yield replace(self, process=process)
+            finally:
+                process.kill()
+
     def create(self, size_bytes: int = SIZE, pool: str = "", order: int = ORDER, **options: object) -> Volume:
         volume = Volume(self, pool or self.volumes)
         self.admin("create", *volume.path, size_bytes, order=order, **options)

@@ -71,6 +71,14 @@ def test_swapped_keys_are_found(doctor, pools):
     assert f"PROBLEM {pools.reader.client} in write.keyring cannot write" in said
 
 
+@pytest.mark.parametrize("line", ["[client", "key {key}", 'key = "{key}', "= {key}", "[client] {key}", "```"])
+@pytest.mark.parametrize("before", ["", "# a comment\n\n[global]\nlog to stderr = true\nhost = a\\\n  b\n"])
+def test_a_syntax_error_in_ceph_conf_names_its_line(doctor, pools, before, line):
+    text = f"{before}{line.format(key=pools.reader.key.rstrip('='))}\n{pools.reader.conf}[another error\n"
+    Path("ceph.conf").write_text(text, newline="\r\n")
+    assert f"line {len(before.splitlines()) + 1} of its ceph.conf" in doctor(code=1)
+
+
 def test_the_write_key_is_optional(doctor):
     Path("write.keyring").unlink()
     assert "has no write.keyring, so restores use another transport" in doctor()

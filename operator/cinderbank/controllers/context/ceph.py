@@ -8,6 +8,8 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import replace
 
 from cinderbank.ceph.credentials import read_access, read_text
 from cinderbank.config import CephCluster
@@ -18,22 +20,25 @@ from cinderbank.ports.ceph import CEPH_NOT_ALLOWED, CephAccess
 
 def ceph_keys(clusters: Sequence[CephCluster], namespace: str, cloud: Cloud, writes: bool) -> tuple[CephAccess, ...]:
     """Implements `ports.ceph.CephKeys`. The files are read each time, so a new key needs no restart. A cluster that
-    cannot be used does not affect the others."""
+    cannot be used does not affect the others. One that lacks only a write key comes last, and is only searched."""
     listed = [each for each in clusters if namespace in each.namespaces]
     if not listed:
         raise _refused(f"namespace {namespace} is not among the namespaces of any Ceph cluster")
     same_cloud = [each for each in listed if _keystone(each.auth_url) == _keystone(cloud.auth_url)]
     if not same_cloud:
         raise _refused(f"auth_url {cloud.auth_url} of {cloud.secret} is not the authURL of any Ceph cluster")
-    keys, errors = [], []
+    keys, search_keys, errors = [], [], []
     for each in same_cloud:
         try:
             keys.append(_key(each, cloud, writes=writes))
         except (InvalidSpec, Unsupported) as error:
             errors.append(error)
+            if writes:
+                with suppress(InvalidSpec, Unsupported):
+                    search_keys.append(replace(_key(each, cloud, writes=False), is_search_only=True))
     if not keys:
         raise errors[0]
-    return tuple(keys)
+    return (*keys, *search_keys)
 
 
 def _key(cluster: CephCluster, cloud: Cloud, *, writes: bool) -> CephAccess:

@@ -99,7 +99,7 @@ class CephTransport(JobTransport):
     def update(self, transfer: UpdateTransfer, update: DiskUpdate) -> Updated:
         reader, meter = update.reader, update.meter
         _refuse_encrypted(reader.manifest)
-        with open_image(self.volume, writes=True) as image:
+        with open_image(self.volume, writes=True, may_be_copy=partial(_may_be_copy, transfer)) as image:
             self._wait_until_unused(image)
             image.lock()
             disk = _RbdDisk(image, reader.geometry.chunk_bytes)
@@ -135,6 +135,14 @@ class CephTransport(JobTransport):
     def compare(self, transfer: CompareTransfer, reader: BackupReader, meter: ProgressMeter) -> LostRanges | None:
         with open_image(self.volume) as image:
             return compare_disk(reader, _RbdDisk(image, reader.geometry.chunk_bytes), meter)
+
+
+def _may_be_copy(transfer: UpdateTransfer, image: Image) -> bool:
+    """False for a new standby volume, and for the image of the last update if Cinder still uses it. A stamp depends on
+    the ids of the cluster, pool and image, and a migration or a failover changes Cinder's record."""
+    if transfer.stamp:
+        return not transfer.is_untouched or transfer.stamp != image_stamp(image)
+    return transfer.base_id is not None or image.has_data()
 
 
 def _refuse_encrypted(manifest: Manifest) -> None:

@@ -22,8 +22,9 @@ watched = []
 
 
 def command(prefix, **arguments):
-    code, _, message = cluster.mon_command(json.dumps({"prefix": prefix, **arguments}), b"")
+    code, output, message = cluster.mon_command(json.dumps({"prefix": prefix, **arguments}), b"")
     assert code == 0, message
+    return output
 
 
 def create(pool, name, size, **options):
@@ -52,6 +53,40 @@ def object_count(pool, name):
 
 def watch(pool, name):
     watched.append(rbd.Image(pool_named(pool), name))
+
+
+def enable_mirroring(pool):
+    rbd.RBD().mirror_mode_set(pool_named(pool), rbd.RBD_MIRROR_MODE_IMAGE)
+
+
+def begin_to_disable_mirroring(pool, name):
+    """Leaves the state `disabling`, as an interrupted `rbd mirror image disable` does."""
+    key = "image_" + change(pool, name, "id")
+    with rados.ReadOpCtx() as read:
+        values, _ = pool_named(pool).get_omap_vals_by_keys(read, (key,))
+        pool_named(pool).operate_read_op(read, "rbd_mirroring")
+        record = dict(values)[key]
+    with rados.WriteOpCtx() as write:  # the record ends with the state and the mode
+        pool_named(pool).set_omap(write, (key,), (record[:-2] + b"\0" + record[-1:],))
+        pool_named(pool).operate_write_op(write, "rbd_mirroring")
+
+
+def copy(pool, name, to_pool, method):
+    change(pool, name, method, pool_named(to_pool), name)
+
+
+def rename(pool, name, new_name):
+    rbd.RBD().rename(pool_named(pool), name, new_name)
+
+
+def watch_as_mirror_daemon(pool, name):
+    watch(pool, name)
+    watched.append(pool_named(pool).watch("rbd_mirroring", lambda *_: None))
+
+
+def end_watches():
+    while watched:
+        watched.pop().close()
 
 
 def write_object(pool, name, data):

@@ -103,6 +103,16 @@ def test_a_cluster_with_an_incomplete_secret_is_left_out(site: Site, tmp_path: P
     assert [each.name for each in ceph_keys([broken, working], "team", site.open(), False)] == [working.name]
 
 
+def test_a_writer_also_searches_a_cluster_without_a_write_key(site: Site, tmp_path: Path) -> None:
+    [main] = site.clusters
+    other = configured_cluster(tmp_path / "read-only", main.auth_url, name="other")
+    (other.directory / "write.keyring").unlink()
+    assert len(ceph_keys([other, main], "team", site.open(), True)) == 1  # it does not trust this cacert
+    (other.directory / "cacert").write_bytes(site.trusted.cacert)
+    keys = ceph_keys([other, main], "team", site.open(), True)
+    assert [(each.key, each.is_search_only) for each in keys] == [(KEYS["write"], False), (KEYS["read"], True)]
+
+
 @pytest.mark.parametrize("beside", [False, True])
 def test_a_keystone_of_the_tenant_gets_no_key_and_shares_no_list(site: Site, beside: bool) -> None:
     site.configure(site.trusted, allowHTTP=True)

@@ -1,0 +1,131 @@
+"""Finds the RBD image of a Cinder volume by its name.
+
+Cinder tells only administrators where a volume is. Mirroring, a forced failover and an interrupted migration all leave
+the same name in several pools, so every pool is searched.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import ExitStack, suppress
+from ctypes import byref, c_void_p
+from dataclasses import dataclass
+
+from cinderbank.ceph.cluster import connect, open_pool, translated
+from cinderbank.ceph.library import call, call_for_text
+from cinderbank.ceph.mirroring import is_non_primary
+from cinderbank.errors import CinderbankError, Unavailable, Unsupported
+from cinderbank.ports.ceph import CEPH_UNAVAILABLE, CEPH_UNUSABLE, CephAccess, RbdVolume
+
+_MANUAL = "docs/ceph.md#several-pools-or-clusters"
+
+
+@dataclass(frozen=True, slots=True)
+class Location:
+    access: CephAccess
+    pool: str
+
+    def __str__(self) -> str:
+        return f"pool {self.pool} of cluster {self.access.name}"
+
+
+class ImageSearch:
+    """Searches all pools without writing. For a snapshot, only the images that have it count."""
+
+    def __init__(self, volume: RbdVolume) -> None:
+        self._volume, self._name = volume, image_name(volume)
+        self._primaries: list[Location] = []
+        self._remarks: list[str] = []
+        """Mirrors and missing pools, which may explain why there is no primary image."""
+        self._pools: dict[tuple[str, str], Unsupported | None] = {}
+        """By fsid and name, because a pool can be configured twice. None once it has been searched."""
+        self._errors: list[CinderbankError] = []
+        for access in volume.clusters:
+            try:
+                self._search_cluster(access)
+            except CinderbankError as error:
+                self._errors.append(error)
+        self._errors.extend(filter(None, self._pools.values()))
+
+    def _search_cluster(self, access: CephAccess) -> None:
+        """A timeout ends the search of this cluster."""
+        with connect(access) as cluster, translated(f"identify Ceph cluster {access.name}"):
+            fsid = call_for_text("rados_cluster_fsid", cluster)
+            for pool in access.pools:
+                if (fsid, pool) not in self._pools or self._pools[fsid, pool]:
+                    self._pools[fsid, pool] = self._search_pool(cluster, Location(access, pool))
+
+    def _search_pool(self, cluster: c_void_p, location: Location) -> Unsupported | None:
+        """Return Ceph's refusal if the pool may have the image, but cannot be searched."""
+        try:
+            with ExitStack() as opened, translated(f"look for {self._name} in {location}"):
+                pool = opened.enter_context(open_pool(cluster, location.pool))
+                handle = open_by_name(opened, pool, self._volume, writes=False)
+                if handle and is_non_primary(handle):
+                    self._remarks.append(
+                        f"{self._name} in {location} is a non-primary mirror; configure the cluster that has the"
+                        f" primary image ({_MANUAL})"
+                    )
+                elif handle:
+                    self._primaries.append(location)
+        except Unsupported as error:
+            if not isinstance(error.__cause__, FileNotFoundError):
+                return error
+            self._remarks.append(error.message)
+        return None
+
+    def only_location(self) -> Location:
+        """Return where the only image is that is primary or not mirrored. Raises Unsupported (CephUnusable) if there
+        are several or none, but Unavailable if there is none and a cluster may answer later."""
+        if len(self._primaries) > 1:
+            raise Unsupported(
+                f"{self._name} exists in {' and in '.join(map(str, self._primaries))}, so none of them is used; rename"
+                f" or demote each copy that Cinder does not use ({_MANUAL})",
+                reason=CEPH_UNUSABLE,
+            )
+        if self._primaries:
+            return self._primaries[0]
+        if self._errors or self._remarks:
+            raise self._failure(self._remarks)
+        pools = ", ".join(f"{pool} of {access.name}" for access in self._volume.clusters for pool in access.pools)
+        message = f"{self._name} is not in the Ceph pools ({pools}): the volume is on another back end, or was migrated"
+        raise Unsupported(message, reason=CEPH_UNUSABLE)
+
+    def incomplete_error(self) -> CinderbankError | None:
+        """Return None if every pool was searched."""
+        message = (
+            f"{self._name} in {self.only_location()} may be a leftover copy, because not every pool could be searched;"
+            f" restore the access, or remove the lost cluster or pool from ceph.clusters ({_MANUAL})"
+        )
+        return self._failure([message]) if self._errors else None
+
+    def _failure(self, messages: Sequence[str]) -> CinderbankError:
+        message = "; ".join([*messages, *(error.message for error in self._errors)])
+        if any(isinstance(error, Unavailable) for error in self._errors):
+            return Unavailable(message, reason=CEPH_UNAVAILABLE)
+        return Unsupported(message, reason=CEPH_UNUSABLE)
+
+
+def open_by_name(opened: ExitStack, pool: c_void_p, volume: RbdVolume, *, writes: bool) -> c_void_p | None:
+    """Return a handle that is valid until `opened` ends, or None if the pool lacks the name. Raises OSError."""
+    handle, function = c_void_p(), "rbd_open" if writes else "rbd_open_read_only"
+    try:
+        call(function, pool, f"volume-{volume.volume_id}".encode(), byref(handle), snapshot_name(volume))
+    except FileNotFoundError:
+        return None
+    opened.callback(close_handle, handle)
+    return handle
+
+
+def close_handle(handle: c_void_p) -> None:
+    with suppress(OSError):  # a writer has flushed already, or is raising a more useful error
+        call("rbd_close", handle)
+
+
+def snapshot_name(volume: RbdVolume) -> bytes | None:
+    return f"snapshot-{volume.snapshot_id}".encode() if volume.snapshot_id else None
+
+
+def image_name(volume: RbdVolume) -> str:
+    """For messages."""
+    return f"RBD image volume-{volume.volume_id}" + (f"@snapshot-{volume.snapshot_id}" if volume.snapshot_id else "")
