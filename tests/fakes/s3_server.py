@@ -104,6 +104,8 @@ class S3Server(LoopbackServer):
         self.rules: list[Rule] = []
         self.requests: list[Request] = []
         self.secrets = list(SECRETS)
+        self.removed_headers: list[str] = []
+        """A proxy removes these before the signature is verified."""
         self.page_rows = 1000
         self.knows_version_2 = True
         self.connections = 0
@@ -229,6 +231,8 @@ class _Handler(BaseHTTPRequestHandler):
         return True
 
     def _answer(self) -> None:
+        for name in self.server.removed_headers:
+            del self.headers[name]
         url = urlsplit(self.path)
         length = int(self.headers.get("Content-Length") or 0)
         key = unquote(url.path).removeprefix(f"/{BUCKET}").removeprefix("/")

@@ -1,7 +1,7 @@
 """Verifies AWS Signature Version 4 from the bytes that arrived, with the rules of the strictest stores combined.
 
 AWS refuses an unsigned `x-amz-*` or `Content-MD5` header, and Ceph RGW 19.2.6 and 20.2.4 an unsigned `Content-Type`. This
-module refuses every unsigned header except those that no SDK signs. It shares no code with the client.
+module refuses every unsigned header except those that proxies change. It shares no code with the client.
 """
 
 from __future__ import annotations
@@ -18,9 +18,9 @@ from urllib.parse import quote, unquote, urlsplit
 
 NEVER_SIGNED = frozenset(
     {"authorization", "user-agent", "accept", "accept-encoding", "connection", "expect", "proxy-authorization"}
-    | {"amz-sdk-invocation-id", "amz-sdk-request"}
+    | {"amz-sdk-invocation-id", "amz-sdk-request", "range"}
 )
-"""HTTP libraries add these after the signature is made, and proxies change them."""
+"""HTTP libraries add these after the signature is made, or proxies change them."""
 _AUTHORIZATION = re.compile(
     r"AWS4-HMAC-SHA256 Credential=(?P<access_key>[^/]+)/(?P<scope>(?P<day>\d{8})/(?P<region>[^/]+)/s3/aws4_request), ?"
     r"SignedHeaders=(?P<names>[a-z0-9;-]+), ?Signature=(?P<signature>[0-9a-f]{64})"

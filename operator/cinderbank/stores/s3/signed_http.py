@@ -262,6 +262,8 @@ UNSIGNED = "UNSIGNED-PAYLOAD"
 LARGE_BYTES = 512 << 10
 """No known proxy refuses smaller bodies."""
 ASK_SECONDS = 5.0
+_REMOVED_BY_PROXIES = ("Expect", "Range")
+"""These are not signed. Expect is meant for the next hop, and a caching proxy fetches the whole object instead of a range."""
 
 
 class S3Requests:
@@ -340,12 +342,11 @@ class S3Requests:
     def _signed(
         self, method: str, url: SplitResult, region: str, payload: str, given: dict[str, str]
     ) -> dict[str, str]:
-        """Return all headers of a request, with their signature. Stores refuse headers that are sent and not signed. The
-        exception is Expect, which is meant for the next hop: a proxy removes it."""
+        """Return all headers of a request, with their signature. Stores refuse many headers unless they are signed."""
         keys = self._credentials() if callable(self._credentials) else self._credentials
         now = utcnow()
         headers: dict[str, str | list[str] | tuple[str]] = {
-            **{name: value for name, value in given.items() if name != "Expect"},
+            **{name: value for name, value in given.items() if name not in _REMOVED_BY_PROXIES},
             "Host": url.netloc,  # for a proxy, urllib3 adds a second one unless it has this spelling
             "x-amz-content-sha256": payload,
             "x-amz-date": to_amz_date(now),

@@ -101,7 +101,9 @@ def test_every_s3_operation_is_signed_and_addressed_as_by_botocore():
             signed = signed_headers(sent.headers["Authorization"])
             assert signed == {each.lower() for each in sent.headers} - NEVER_SIGNED
             # For a document we send MD5, which every store knows, and botocore sends CRC32.
-            missing = signed_headers(expected.headers["Authorization"]) - signed - {"x-amz-sdk-checksum-algorithm"}
+            missing = (
+                signed_headers(expected.headers["Authorization"]) - signed - {"x-amz-sdk-checksum-algorithm", "range"}
+            )
             assert missing == ({"x-amz-checksum-crc32"} if "content-md5" in signed else set()), name
 
 
