@@ -30,7 +30,7 @@ from urllib.parse import urljoin, urlsplit
 import requests
 import urllib3.exceptions
 from keystoneauth1 import exceptions as keystone_exceptions
-from keystoneauth1 import loading
+from keystoneauth1 import loading, noauth
 from keystoneauth1 import session as keystone_session
 from keystoneauth1.exceptions import ClientException
 from keystoneauth1.loading import BaseLoader
@@ -337,8 +337,8 @@ class LogIns:
                 except keystone_exceptions.Unauthorized as exc:
                     known.refusals += 1
                     known.again_at = self._monotonic() + REFUSALS.seconds(known.refusals)
-                    error = translated(exc, Call("log in to", f"cloud {cloud.name} at {cloud.auth_url}"))
-                    _, key, *_ = _needed(cloud)
+                    error = translated(exc, _login_call(cloud))
+                    key = next(each for each in _needed(cloud) if each in SECRET_KEYS)
                     message = f"{error.message} (with auth.{key} of clouds.yaml)"
                     known.refused = AuthRefused(message, status_code=401, request_id=error.request_id)
                     raise AuthRefused(message, status_code=401, request_id=error.request_id) from exc
@@ -381,23 +381,53 @@ def connect(
     `watch` is called with the plugin before it logs in: see LogIns. `paced` sends each request: see RateLimiter. Raises
     InvalidSpec, AuthRefused, Forbidden, Unavailable.
     """
-    plugin = auth_plugin(cloud)
-    watch(plugin)
-    session = keystone_session.Session(
-        auth=plugin, session=_bounded_http(paced), verify=_trusted_authorities(cloud, cacert), user_agent="cinderbank"
+    plugin, http, verify = auth_plugin(cloud), _bounded_http(paced), _trusted_authorities(cloud, cacert)
+    session, anonymous = (
+        keystone_session.Session(auth=auth, session=http, verify=verify, user_agent="cinderbank")
+        for auth in (plugin, noauth.NoAuth())
     )
     # The constructor accepts only one float, but keystoneauth passes the value to requests: (connect, read).
-    session.timeout = (CONNECT_SECONDS, read_seconds)  # type: ignore[assignment]
+    session.timeout = anonymous.timeout = (CONNECT_SECONDS, read_seconds)  # type: ignore[assignment]
+    _log_in_through(anonymous, plugin, cloud)
+    watch(plugin)
     _keep_bodies_out_of_logs()
     # strict_proxies would need a version document at an endpoint override. Glance has none at /v2; Cinder redirects /v3.
     connection = Connection(config=_region(cloud, session))
-    where = f"cloud {cloud.name} at {cloud.auth_url} (auth.auth_url of clouds.yaml)"
-    with mapped(Call("log in to", where, bad_request=InvalidSpec, not_found=AuthRefused)):
+    with mapped(_login_call(cloud)):
         session.get_token()
         _check_catalogue(cloud, session)
         for service in SERVICES:
             _discover(connection, service)
     return connection
+
+
+def _login_call(cloud: Cloud) -> Call:
+    where = f"cloud {cloud.name} at {cloud.auth_url} (auth.auth_url of clouds.yaml)"
+    return Call("log in to", where, bad_request=InvalidSpec, not_found=AuthRefused)
+
+
+def _log_in_through(anonymous: keystone_session.Session, plugin: Any, cloud: Cloud) -> None:
+    """Make the plugin send every login through a session that cannot ask it for a token.
+
+    The plugin holds its lock during a login. After a 401, keystoneauth repeats the version discovery with a token, for
+    which the plugin's own session would wait forever.
+    """
+    get_auth_ref = plugin.get_auth_ref
+
+    def log_in(session: keystone_session.Session, **options: Any) -> Any:
+        try:
+            return get_auth_ref(anonymous, **options)
+        except keystone_exceptions.DiscoveryFailure as exc:
+            if not isinstance(exc.__context__, keystone_exceptions.Unauthorized):
+                raise
+            raise AuthRefused(
+                f"{_login_call(cloud)}: HTTP 401 for the version discovery, which needs no login. Check that auth_url is"
+                " the URL of Keystone. If a proxy blocks only the discovery, use the URL that ends in /v3, and"
+                f" auth_type: v3{cloud.auth_type}",
+                status_code=401,
+            ) from exc
+
+    plugin.get_auth_ref = log_in
 
 
 def _discover(connection: Connection, service: str) -> None:
