@@ -12,10 +12,10 @@ from collections.abc import Iterator
 from functools import partial
 from typing import Any
 
-import yaml
 from pydantic.json_schema import GenerateJsonSchema, JsonSchemaValue
 from pydantic_core import core_schema
 
+from cinderbank import kube_yaml
 from cinderbank.api.kinds import RESOURCES
 from cinderbank.model import CATEGORY, GROUP, NAME_RULE, RULES, VERSION, ApiModel, Column, Resource
 
@@ -38,15 +38,8 @@ HEADER = """\
 
 def render_all() -> dict[str, str]:
     """Returns the YAML text of every CRD by file name."""
-    dump = partial(yaml.dump, Dumper=_Plain, sort_keys=False, width=100, allow_unicode=True, explicit_start=True)
-    return {f"{each.crd_name}.yaml": f"{HEADER}{dump(crd(each))}" for each in RESOURCES}
-
-
-class _Plain(yaml.SafeDumper):
-    """Writes no anchors: equal parts of a schema are repeated, as Kubernetes tools expect."""
-
-    def ignore_aliases(self, data: Any) -> bool:
-        return True
+    dump = partial(kube_yaml.dump, width=100, allow_unicode=True)
+    return {f"{each.crd_name}.yaml": f"{HEADER}---\n{dump(crd(each))}" for each in RESOURCES}
 
 
 def schema_hash(resource: Resource) -> str:

@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import asdict
 
+from cinderbank.cli import kube_context
 from cinderbank.cli.backends.interface import Backend, Order, Project
 from cinderbank.cli.backends.select import SHARED, backend_of, request_of
 from cinderbank.cli.command import AGREEMENT, Option, names, options, pairs
@@ -75,6 +76,7 @@ def backup(arguments: argparse.Namespace) -> int:
         problems = {label: it for label, it in named.problems.items() if not _has_begun(backend, specs[label])}
         if arguments.dry_run or problems:
             return _show(specs, named, problems, arguments)
+        kube_context.announce()
         if named.project:
             say(f"Cloud: {named.project.whereabouts}")
         backend.prepare(VOLUME_BACKUP)

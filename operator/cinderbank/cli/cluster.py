@@ -9,13 +9,13 @@ import textwrap
 from collections.abc import Iterable
 from typing import TextIO
 
+from cinderbank.cli import kube_context
 from cinderbank.cli.command import Option, pairs
 from cinderbank.cli.output.formats import clean
 from cinderbank.cli.suggestions import COMMAND, aimed, shell_line
 from cinderbank.client.advice import Problem
 from cinderbank.client.cluster import WITHOUT_CLUSTER, Cluster, credentials_named
 from cinderbank.errors import InvalidSpec
-from cinderbank.kube.client import connect_as_user
 
 LABEL_WIDTH = 14
 
@@ -35,7 +35,7 @@ OBJECTS = Option("objects", nargs="+", metavar="OBJECT", help="NAME or KIND/NAME
 def cluster_of(arguments: argparse.Namespace) -> Cluster:
     """Raises InvalidSpec if there is no kubeconfig."""
     try:
-        api, namespace = connect_as_user(arguments.kubeconfig, arguments.context)
+        api, namespace = kube_context.connect(arguments.kubeconfig, arguments.context)
     except InvalidSpec as error:
         if not (arguments.kubeconfig or arguments.context):
             error.message += f". {WITHOUT_CLUSTER}"

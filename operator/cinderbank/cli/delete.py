@@ -9,6 +9,7 @@ from collections.abc import Sequence
 
 from cinderbank.api.view import BackupBank, RecoveryPoint, VolumeBackup
 from cinderbank.bank.layout import is_backup_id
+from cinderbank.cli import kube_context
 from cinderbank.cli.backends.select import TIMEOUT
 from cinderbank.cli.bank_config.location import is_without_cluster
 from cinderbank.cli.cluster import cluster_of, command, print_labeled, problem_lines
@@ -65,6 +66,7 @@ def delete(arguments: argparse.Namespace) -> int:
             "with a bank configuration file, use `cinderbank bank delete BACKUP_ID` or `cinderbank bank prune`"
         )
     cluster = cluster_of(arguments)
+    kube_context.announce()
     # All are looked at first, so that nothing is deleted when one is wrong.
     judged = (deletion_of(cluster, raw, keeps_data=arguments.keep_data) for raw in _named(cluster, arguments))
     deletions = list({title(each.raw): each for each in judged}.values())

@@ -7,7 +7,7 @@ import sys
 from collections.abc import Iterator, Sequence
 from itertools import takewhile
 
-from cinderbank.cli import registry
+from cinderbank.cli import kube_context, registry
 from cinderbank.cli.command import expand_abbreviations, guarded, parse, parser_of, warn_deprecated
 from cinderbank.cli.exit_codes import OK, USAGE
 from cinderbank.cli.help_cache import cached_help
@@ -56,7 +56,8 @@ def _run_line(line: registry.Line) -> int:
 
 def main(command: str, arguments: argparse.Namespace) -> int:
     """Runs a command whose arguments are parsed already, and returns its exit code. Raises CinderbankError."""
-    return registry.load(command)(arguments)
+    with kube_context.command_scope(has_plan="dry_run" in arguments):
+        return registry.load(command)(arguments)
 
 
 def _list_commands(name: str, word: str) -> int:

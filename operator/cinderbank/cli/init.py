@@ -31,7 +31,7 @@ from cinderbank.bank.metadata.keyring import read_key_file
 from cinderbank.bank.object_lock.locks import MOST_DAYS, Lock, require_enabled
 from cinderbank.bank.store.interface import ObjectStore
 from cinderbank.bank.store.versions import LockMode
-from cinderbank.cli import init_failover
+from cinderbank.cli import init_failover, kube_context
 from cinderbank.cli.bank_config.location import is_without_cluster
 from cinderbank.cli.bank_config.warnings import of_first_key, of_lock, of_new_bank
 from cinderbank.cli.cluster import BANK_NAME, CREDENTIALS, SET, cluster_of, command, print_labeled, problem_lines
@@ -168,6 +168,7 @@ def init(arguments: argparse.Namespace) -> int:
     if vars(arguments).get("all_namespaces"):
         raise InvalidSpec("--all-namespaces needs --failover-from")
     cluster = cluster_of(arguments)
+    kube_context.announce()
     has_banks = any(cluster.all(BACKUP_BANK))
     name = arguments.bank or (BackupBank(cluster.bank()).metadata.name if has_banks else "main")
     if (written := _write_bank(cluster, name, arguments)) is None:
@@ -193,6 +194,7 @@ def _fail_over(arguments: argparse.Namespace) -> int:
     if arguments.all_namespaces and arguments.namespace:
         raise InvalidSpec("--all-namespaces cannot be combined with --namespace")
     home = cluster_of(arguments)
+    kube_context.announce()
     models = [home.bank(source)] if not arguments.all_namespaces else [*home.all(BACKUP_BANK, everywhere=True)]
     if not (models := [raw for raw in models if BackupBank(raw).metadata.name == source]):
         raise InvalidSpec(f"--failover-from: no namespace has a BackupBank {source!r}", reason="BankNotFound")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 
+from cinderbank.cli import kube_context
 from cinderbank.cli.backends.in_cluster import named_runs, start
 from cinderbank.cli.backends.select import TIMEOUT, WAIT
 from cinderbank.cli.cluster import OBJECTS, SET, cluster_of
@@ -23,6 +24,7 @@ def retry(arguments: argparse.Namespace) -> int:
       cinderbank retry backup/db-x7k2p --set transport=Raw --wait
     """
     cluster = cluster_of(arguments)
+    kube_context.announce()
     found = repeats_of(cluster, named_runs(cluster, arguments.objects), arguments.set)
     for note in found.notes:
         say(note)

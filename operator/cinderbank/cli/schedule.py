@@ -10,10 +10,10 @@ from collections.abc import Iterator
 from contextlib import redirect_stdout
 from datetime import UTC, datetime
 
-import yaml
-
+from cinderbank import kube_yaml
 from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec
 from cinderbank.bank.layout import is_uuid
+from cinderbank.cli import kube_context
 from cinderbank.cli.backends.in_cluster import InCluster
 from cinderbank.cli.bank_config.location import OF_CLUSTER, is_without_cluster
 from cinderbank.cli.cluster import BANK_NAME, CREDENTIALS, SET, cluster_of, command, print_labeled, problem_lines
@@ -246,12 +246,7 @@ def _print_yaml(name: str, selector: Raw, arguments: argparse.Namespace) -> int:
         except InvalidSpec as error:  # the manifest is valid, and may be meant for another cluster
             say(f"Warning: {error.message}")
     body["metadata"] = merged(body["metadata"], {"namespace": arguments.namespace})
-    print(
-        Verbatim(
-            yaml.safe_dump(body, sort_keys=False, allow_unicode=json.dumps(body, ensure_ascii=False).isprintable())
-        ),
-        end="",
-    )
+    print(Verbatim(kube_yaml.dump(body, allow_unicode=json.dumps(body, ensure_ascii=False).isprintable())), end="")
     return OK
 
 
@@ -264,6 +259,7 @@ def _show(body: Raw, runs: list[datetime], named: Named) -> None:
     cloud = spec.template.spec.cloud_credentials_ref
     print_labeled([
         ("Policy:", body["metadata"]["name"]),
+        kube_context.plan_line(),
         ("Cloud:", named.project.whereabouts if named.project else f"{cloud.cloud_name} in Secret {cloud.secret_name}"),
         ("Bank:", spec.template.spec.bank_ref.name),
         ("Selects:", selection_in_words(spec)),

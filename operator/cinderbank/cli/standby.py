@@ -8,10 +8,10 @@ import sys
 import time
 from contextlib import suppress
 
-import yaml
-
+from cinderbank import kube_yaml
 from cinderbank.api.view import BackupBank, VolumeStandby
 from cinderbank.api.volume_standby import VolumeStandbySpec
+from cinderbank.cli import kube_context
 from cinderbank.cli.backends.in_cluster import InCluster
 from cinderbank.cli.backends.select import TIMEOUT, WAIT, request_of
 from cinderbank.cli.bank_config.location import is_without_cluster
@@ -109,8 +109,10 @@ def standby(arguments: argparse.Namespace) -> int:
         before = with_new_volumes_accepted(old)
     spec, metadata = standby_spec(request, before, cluster.namespace), {"name": name, "namespace": cluster.namespace}
     body: Raw = {"apiVersion": API_VERSION, "kind": VOLUME_STANDBY, "metadata": metadata, "spec": spec}
+    if not is_manifest:
+        kube_context.announce()
     if is_manifest or (arguments.dry_run and arguments.output != "json"):
-        print(Verbatim(yaml.safe_dump(body, sort_keys=False)), end="")
+        print(Verbatim(kube_yaml.dump(body)), end="")
         return OK
     stored = body if arguments.dry_run else _store(cluster, old, body, arguments)
     if stored is None:

@@ -9,6 +9,7 @@ from __future__ import annotations
 import base64
 import binascii
 import json
+import logging
 import os
 import re
 import ssl
@@ -68,6 +69,11 @@ class KubeApi:
 
     Every method MAY raise Unavailable (no answer, 408, 429, 5xx), AuthRefused (401), Forbidden (403).
     """
+
+    context: str | None = None
+    """The kubeconfig context of a user's connection."""
+    kubeconfig_warning = ""
+    """For the user, if the kubeconfig files disagree about that context."""
 
     def __init__(self, client: ApiClient, connect_timeout_seconds: float, read_timeout_seconds: float) -> None:
         self._client = client
@@ -323,7 +329,10 @@ def own_configuration(kubeconfig: str | None = None) -> tuple[Configuration, str
         kube_config.load_incluster_config(client_configuration=configuration)  # type: ignore[no-untyped-call]
         return configuration, ""
     try:
-        return configuration, Kubeconfig(kubeconfig).configure(configuration)
+        chosen = Kubeconfig(kubeconfig)
+        if chosen.warning:
+            logging.getLogger(__name__).warning("%s", chosen.warning)
+        return configuration, chosen.configure(configuration)
     except InvalidSpec as error:
         raise InvalidSpec(
             f"cannot connect to the Kubernetes API: this is not a Pod with a ServiceAccount token; {error.message}."
@@ -343,7 +352,9 @@ def connect_as_user(kubeconfig: str | None, context: str | None) -> tuple[KubeAp
         identity = chosen.configure(configuration)
     except InvalidSpec as error:
         raise InvalidSpec(f"{error.message}; set KUBECONFIG, --kubeconfig or --context") from None
-    return _connect(configuration, identity, (10, 60), pool_size=16), chosen.namespace
+    api = _connect(configuration, identity, (10, 60), pool_size=16)
+    api.context, api.kubeconfig_warning = chosen.context, chosen.warning
+    return api, chosen.namespace
 
 
 _POD_NAMESPACE = Path("/var/run/secrets/kubernetes.io/serviceaccount/namespace")

@@ -1,20 +1,18 @@
-"""Reads and merges the files of a kubeconfig, and says what is wrong with them. No message quotes a credential."""
+"""Merges the files of a kubeconfig as kubectl does, and says what is wrong with them. No message quotes a credential."""
 
 from __future__ import annotations
 
 import binascii
-import copy
 import os
 import ssl
 from collections.abc import Iterable
 from pathlib import Path
 from typing import Any
 
-import yaml
 from kubernetes.client import Configuration
 from kubernetes.config import kube_config
 
-from cinderbank import user_yaml
+from cinderbank import kube_yaml, user_yaml
 from cinderbank.errors import InvalidSpec
 from cinderbank.text_files import read_text
 
@@ -37,21 +35,38 @@ class Kubeconfig:
 
     def __init__(self, paths: str | None = None, context: str | None = None) -> None:
         self._paths = paths or os.environ.get("KUBECONFIG") or os.path.expanduser("~/.kube/config")
-        named = (os.path.expanduser(each) for each in self._paths.split(os.pathsep) if each)
-        self._files = {path: _read(path) for path in dict.fromkeys(named) if os.path.exists(path)}
-        self._saved = copy.deepcopy(self._files)
+        self._files = {path: _read(path) for path in _existing_files(self._paths)}
         if not any(self._files.values()):
             raise self._unusable("it is empty" if self._files else "it does not exist")
+        self._conflicts: set[tuple[str, str]] = set()
         self._entries = {kind: self._merged(kind) for kind in _KINDS}
-        # With several files, the last one that has a current context decides, as in the Python client of Kubernetes.
-        current = [each["current-context"] for each in self._files.values() if each.get("current-context")]
-        self._name = context or (str(current[-1]) if current else "")
+        # The first one wins, as in kubectl. The Python client of Kubernetes would take the last.
+        current = [str(each["current-context"]) for each in self._files.values() if each.get("current-context")]
+        self._name = context or (current[0] if current else "")
+        self._has_rival_context = not context and len(set(current)) > 1
         if not self._name:
             raise self._unusable(f"it has no current-context; its contexts are: {_listed(self._entries['context'])}")
         self._context = self._section("context", self._name)
-        cluster = str(self._context.get("cluster") or "")
-        if not self._section("cluster", cluster).get("server"):
-            raise self._unusable(f"cluster {cluster!r} has no server")
+        self._cluster, self._user = (str(self._context.get(kind) or "") for kind in ("cluster", "user"))
+        if not self._section("cluster", self._cluster).get("server"):
+            raise self._unusable(f"cluster {self._cluster!r} has no server")
+
+    @property
+    def context(self) -> str:
+        return self._name
+
+    @property
+    def warning(self) -> str:
+        """Names the context if the order of the files affects it. Otherwise it is empty."""
+        used = zip(_KINDS, (self._name, self._cluster, self._user), strict=True)
+        subjects = ["current-context"] if self._has_rival_context else []
+        subjects += [f"{kind} {name!r}" for kind, name in used if (kind, name) in self._conflicts]
+        if not subjects:
+            return ""
+        return (
+            f"the kubeconfig files disagree about {' and '.join(subjects)}. The first one wins, as in kubectl:"
+            f" using context {self._name!r}, with the cluster from {self._entries['cluster'][self._cluster].path}."
+        )
 
     @property
     def namespace(self) -> str:
@@ -62,7 +77,7 @@ class Kubeconfig:
         lists = {f"{kind}s": list(entries.values()) for kind, entries in self._entries.items()}
         try:
             name = self._entries["context"][self._name].value["name"]
-            root = _library.ConfigNode("kubeconfig", lists)
+            root = _library.ConfigNode("kubeconfig", lists | {"clusters": [self._cluster_for_library()]})
             loader = _library.KubeConfigLoader(root, name, config_base_path=None, config_persister=self._save)
             loader.load_and_set(configuration)
         except (_library.ConfigException, OSError) as error:
@@ -81,8 +96,17 @@ class Kubeconfig:
         self._check_certificates(configuration)
         return f"context {self._name!r} of {self._paths} {self._identity(bool(token or configuration.cert_file))}"
 
+    def _cluster_for_library(self) -> Any:
+        """The library looks for the user's certificate, key and plugin next to the file of the cluster. So the cluster
+        gets the file of the user, after its own path is resolved."""
+        entry, section = self._entries["cluster"][self._cluster], dict(self._section("cluster", self._cluster))
+        if authority := section.get("certificate-authority"):
+            section["certificate-authority"] = os.path.abspath(Path(entry.path).parent / authority)
+        path = self._entries["user"].get(self._user, entry).path
+        return _library.ConfigNode(entry.name, entry.value | {"cluster": section}, path)
+
     def _identity(self, has_credentials: bool) -> str:
-        name = str(self._context.get("user") or "")
+        name = self._user
         if name not in self._entries["user"]:
             problem = f"names the unknown user {name!r}" if name else "names no user"
             return f"{problem}; the users are: {_listed(self._entries['user'])}"
@@ -111,7 +135,10 @@ class Kubeconfig:
             if not isinstance(entries, list) or not all(isinstance(each, dict) and "name" in each for each in entries):
                 raise InvalidSpec(f"kubeconfig {path}: `{kind}s` is not a list of entries that each have a name")
             for each in entries:
-                found.setdefault(str(each["name"]), _library.ConfigNode(f"{kind} {each['name']}", each, path))
+                name = str(each["name"])
+                first = found.setdefault(name, _library.ConfigNode(f"{kind} {name}", each, path))
+                if first.path != path and first.value != each:
+                    self._conflicts.add((kind, name))
         return found
 
     def _section(self, kind: str, name: str) -> dict[str, Any]:
@@ -123,10 +150,11 @@ class Kubeconfig:
 
     def _save(self) -> None:
         """Stores a token that the library has refreshed, because a refresh token may work only once."""
-        for path, content in self._files.items():
-            if content != self._saved[path]:
-                Path(path).write_text(yaml.safe_dump(content))
-        self._saved = copy.deepcopy(self._files)
+        user = self._entries["user"][self._user]
+        content = _read(user.path)  # kubectl may have changed it meanwhile
+        users = [user.value if each["name"] == user.value["name"] else each for each in content.get("users") or []]
+        if users and users != content["users"]:
+            Path(user.path).write_text(kube_yaml.dump(content | {"users": users}))
 
     def _unusable(self, why: str) -> InvalidSpec:
         return InvalidSpec(f"cannot use the kubeconfig {self._paths} ({why})")
@@ -135,6 +163,13 @@ class Kubeconfig:
 def default_of_library() -> str:
     """The files that kopf would read: KUBECONFIG as it was at the start of the process, or ~/.kube/config."""
     return str(_library.KUBE_CONFIG_DEFAULT_LOCATION)
+
+
+def _existing_files(paths: str) -> list[str]:
+    """Returns the files in the order of their precedence."""
+    named = [paths] if os.path.exists(paths) else paths.split(os.pathsep)  # --kubeconfig may name a file with a colon
+    # kubectl does not expand ~, so such a file must not override those that kubectl reads.
+    return [path for path in dict.fromkeys([*named, *map(os.path.expanduser, named)]) if os.path.exists(path)]
 
 
 def _read(path: str) -> dict[str, Any]:

@@ -287,6 +287,7 @@ class ObjectCache:
         failing = [(each.current_at, error) for each in allowed if (error := each.error)]
         everywhere = any(each.everywhere for each in allowed)
         return {
+            "context": self._cluster.api.context,
             "server": self._cluster.api.address,
             "namespace": None if everywhere else self._cluster.namespace,
             "complete": bool(allowed) and all(each.current_at for each in allowed),

@@ -10,11 +10,11 @@ from contextlib import suppress
 from datetime import timedelta
 from functools import cached_property
 
-import yaml
-
+from cinderbank import kube_yaml
 from cinderbank.api.view import BackupBank, VolumeBackup, stored, view
 from cinderbank.api.volume_restore import VolumeRestoreSpec
 from cinderbank.bank.catalog.selector import Point
+from cinderbank.cli import kube_context
 from cinderbank.cli.backends.interface import Catalog, Finish, Order, Project
 from cinderbank.cli.backends.restarted_pods import wait_for_pods
 from cinderbank.cli.cluster import command, print_labeled
@@ -186,6 +186,7 @@ class InCluster:
         return follow(self.cluster, named_runs(self.cluster, names), self._arguments, has_failed)
 
     def cancel(self, names: Sequence[str]) -> int:
+        kube_context.announce()
         code = OK
         for raw in named_runs(self.cluster, names):
             is_dry = vars(self._arguments).get("dry_run")
@@ -243,7 +244,7 @@ def _show_only(bodies: Sequence[Raw], arguments: argparse.Namespace) -> int:
     if arguments.output == "json":
         print_json({"items": bodies})
     else:
-        print(Verbatim(yaml.safe_dump_all(bodies, sort_keys=False)), end="")
+        print(Verbatim(kube_yaml.dump(*bodies)), end="")
     say("Nothing was created.")
     return OK
 

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import TypeVar
 
 from cinderbank.bank.history.point_in_time import shown
+from cinderbank.cli import kube_context
 from cinderbank.cli.backends.in_cluster import InCluster
 from cinderbank.cli.backends.interface import Backend
 from cinderbank.cli.bank_config.location import FILE_VARIABLE, OF_CLUSTER, is_without_cluster
@@ -149,6 +150,7 @@ def backend_of(arguments: argparse.Namespace) -> Iterator[Backend]:
     if is_local(arguments):
         from cinderbank.cli.backends.local import Local  # its SDKs take a second to load
 
+        kube_context.forget()
         with closing(Local(arguments)) as local:
             yield local
     else:

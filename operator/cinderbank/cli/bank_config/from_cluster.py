@@ -17,10 +17,11 @@ from cinderbank.api.backup_bank import (
 )
 from cinderbank.api.view import BackupBank, RecoveryPoint, VolumeBackup
 from cinderbank.bank.format.crypto import parse_kek
+from cinderbank.cli import kube_context
 from cinderbank.cli.bank_config.location import FILE_VARIABLE, ClusterBank
 from cinderbank.client.cluster import Cluster, kind_and_name, title
 from cinderbank.errors import InvalidSpec, SourceGone
-from cinderbank.kube.client import connect_as_user, may_exist
+from cinderbank.kube.client import may_exist
 from cinderbank.kube.objects import VOLUME_BACKUP
 from cinderbank.process import secret_files
 from cinderbank.stores.s3.signed_http import S3Credentials
@@ -39,13 +40,14 @@ class AsFile(NamedTuple):
 
 def _cluster(place: ClusterBank) -> Cluster:
     try:
-        api, namespace = connect_as_user(place.kubeconfig, place.context)
+        api, namespace = kube_context.connect(place.kubeconfig, place.context)
     except InvalidSpec as error:
         asked = f"there is no bank configuration file {place.name}." if place.name else "no bank is specified."
         raise InvalidSpec(
             f"{asked} Give --bank FILE or --bank s3://BUCKET/PREFIX, or set {FILE_VARIABLE}. For a directory, give"
             f" --bank ./{place.name or 'DIRECTORY'}. For a BackupBank: {error.message}"
         ) from None
+    kube_context.announce()
     return Cluster(api, place.namespace or namespace)
 
 

@@ -9,6 +9,7 @@ from collections.abc import Iterable, Sequence
 from contextlib import redirect_stdout
 from dataclasses import asdict
 
+from cinderbank.cli import kube_context
 from cinderbank.cli.cluster import print_labeled, problem_lines
 from cinderbank.cli.exit_codes import FAILED, OK
 from cinderbank.cli.output.formats import Row, print_json, print_table, say
@@ -49,6 +50,7 @@ def show_sheet(
         refused = [{"name": label, **asdict(problem)} for label, problem in sheet.problems.items()]
         plan = {
             "asOf": as_of,
+            "context": kube_context.name(),
             "clouds": sheet.clouds,
             "plan": sheet.rows,
             "warnings": sheet.warnings,
@@ -60,6 +62,7 @@ def show_sheet(
         if as_of:
             print(f"The newest backups up to {told(as_of)}:")
         print_table(sheet.columns, sheet.rows)
+        print_labeled([kube_context.plan_line()])
         print_labeled(
             [*(("Cloud:", each) for each in sheet.clouds), *lines, *(("Warning:", text) for text in sheet.warnings)]
         )
@@ -95,6 +98,8 @@ def asked(question: str, arguments: argparse.Namespace) -> bool:
     """True if the user agrees. Nobody can agree to a plan or a question that could not be shown."""
     if arguments.yes:
         return True
+    if context := kube_context.name():
+        question += f" (context {context})"
     print(f"{question} [y/N] ", end="", file=sys.stderr, flush=True)
     if not sys.stdin.isatty():
         say("There is no terminal to ask for confirmation; add --yes.")

@@ -81,7 +81,8 @@ function values() {
 
 function planned({ lines, effect, warnings }) {
   const line = (value) => el("div", typeof value === "number" ? joined(date(value), age(value)) : value);
-  const filled = Object.entries(lines).map(([label, value]) => [label, [value].flat().filter(Boolean)]);
+  const shown = { ...lines, Context: find("#scope").dataset.context };
+  const filled = Object.entries(shown).map(([label, value]) => [label, [value].flat().filter(Boolean)]);
   return [
     el("dl", filled.map(([label, all]) => all.length > 0 && [el("dt", label), el("dd", all.map(line))])),
     el(deed.isGrave ? "p" : "p.muted", effect),

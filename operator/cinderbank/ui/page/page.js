@@ -103,7 +103,9 @@ function draw(data, place) {
   }
   update(find("#notices"), notices(data));
   const scope = data.namespace ? `namespace ${data.namespace}` : "all namespaces";
-  update(find("#scope"), [new Text(joined(`Cluster ${data.server}`, scope))]);
+  const cluster = data.context ? `Context ${data.context} (${data.server})` : `Cluster ${data.server}`;
+  update(find("#scope"), [new Text(joined(cluster, scope))]);
+  find("#scope").dataset.context = data.context ?? ""; // for the plans of dialog.js
   find("main").classList.toggle("outdated", Boolean(data.outage));
 }
 
