@@ -34,11 +34,13 @@ from cinderbank.nbd.protocol import Session
 from cinderbank.ports.jobs import CopyTransfer
 from cinderbank.stores.config import BankConfig
 from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
+from cinderbank.transfer.disk_import.inspection import inspect_disk
 from cinderbank.transfer.image_reader import decode_vdi
 from tests.fakes import nbd_client as nbd
 from tests.fakes.backups import BACKUP, CHUNK, NOW, READER, SITE, VOLUME, back_up, backup_transfer, sample
 from tests.fakes.disk_images import cut, vdi_of
 from tests.fakes.object_store import MemoryStore
+from tests.fakes.partitioned_disks import gpt_disk, mbr_disk, overwritten, with_checksum
 from tests.fakes.volumes import BACKUPS, database
 
 BANK_ID = "77777777-2222-4333-8444-555555555555"
@@ -337,7 +339,14 @@ def read_nbd(body: bytes) -> None:
     assert not errors
 
 
+def read_disk(body: bytes) -> None:
+    """The checksum of the GPT header is corrected, so that its mutated fields are used."""
+    disk = overwritten(body, 512, with_checksum(body[512:604]))
+    inspect_disk("disk", len(disk), lambda offset, length: disk[offset : offset + length], 512, is_format_stated=True)
+
+
 TARGETS = {
+    "disk": Target(read_disk, (gpt_disk()[:1536], mbr_disk()[:512], b"<!-- a --><Envelope/>"), _json_bytes),
     "nbd": Target(read_nbd, _NBD_SAMPLES, _json_bytes),
     "manifest": Target(read_manifest, _MANIFESTS + tuple(map(_without_sum, _MANIFESTS)), _json_bytes),
     "pack": Target(

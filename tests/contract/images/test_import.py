@@ -20,6 +20,7 @@ from cinderbank.transfer.content_format import content_format
 from cinderbank.transfer.disk_import.image_formats import HEAD_BYTES, format_of_content
 from cinderbank.transfer.disk_import.local_disk import open_disk
 from tests.contract.images.test_qemu_img import qemu_img
+from tests.fakes.partitioned_disks import DISK_BYTES, EFI, gpt_disk, mbr_disk
 from tests.stage.cloud import until
 from tests.stage.operator_process import ROOT
 from tests.stage.required import missing
@@ -182,10 +183,10 @@ def test_qemu_nbd_ends_with_a_killed_import(bank):
 
 
 @contextmanager
-def loop_device(file):
+def loop_device(file, *options):
     if os.geteuid() or not shutil.which("losetup"):
         missing("a loop device needs root and losetup")
-    device = subprocess.check_output(["losetup", "--find", "--show", file], text=True).strip()
+    device = subprocess.check_output(["losetup", "--find", "--show", *options, file], text=True).strip()
     try:
         yield device
     finally:
@@ -208,3 +209,34 @@ def test_a_container_on_a_block_device_is_imported(bank):
         assert "--format qcow2" in bank(f"import {device} --name web", 64)
         bank(f"import {device} --name web --format qcow2")
     assert_equal(bank)
+
+
+@pytest.mark.parametrize("disk", [gpt_disk(sector_bytes=4096), mbr_disk().ljust(8 * DISK_BYTES)], ids=["GPT", "MBR"])
+def test_a_device_with_large_sectors_causes_a_warning(bank, disk):
+    Path("raw").write_bytes(disk)
+    with loop_device("raw", "--sector-size=4096") as device:
+        bank(f"import {device} --name web")
+    assert "4096-byte sectors" in bank.err and "part of a disk" not in bank.err
+
+
+@pytest.mark.parametrize("kind", ["qcow2", "vmdk stream", "vhdx", "vhd fixed", "vdi"])
+def test_the_partition_table_in_a_container_is_read(bank, kind):
+    Path("raw").write_bytes(gpt_disk(EFI, 4096)[: DISK_BYTES // 2])
+    bank(f"import image --name web --format {make(kind)}")
+    assert all(each in bank.err for each in ("part of a disk", "4096-byte sectors", "hw_firmware_type"))
+
+
+@pytest.mark.parametrize("kind", ["qcow2", "vmdk"])
+def test_an_image_below_a_snapshot_names_the_snapshot(bank, kind):
+    make(kind)
+    qemu_img("create", "-f", kind, "-b", "image", "-F", kind, "image.monday")
+    qemu_img("create", "-f", kind, "-b", "image.monday", "-F", kind, f"top.{kind}")
+    bank(f"import image --name web --format {kind}")
+    assert "image.monday" in bank.err
+    assert f"top.{kind}" in bank(f"import image.monday --name web --format {kind}", 64)
+
+
+@pytest.mark.parametrize("size", ["2P", "1E"])
+def test_an_image_beyond_the_size_limit_creates_no_bank(bank, size):
+    qemu_img("create", "-f", "qcow2", "-o", "cluster_size=2M", "image", size)
+    assert "1024TiB" in bank("import image --name web --format qcow2", 64) and not Path("bank").exists()

@@ -11,6 +11,7 @@ from contextlib import contextmanager
 from typing import Any
 
 from cinderbank.bank import layout
+from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.format.manifest import Manifest
 from cinderbank.bank.verify.store_check import require_fit
 from cinderbank.cli.backup_lookup import CLAIM, OBJECTS
@@ -21,18 +22,20 @@ from cinderbank.cli.exit_codes import OK
 from cinderbank.cli.output import formats
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import TransferProgress
+from cinderbank.ports.bank import Unreadable
 from cinderbank.process import SystemClock, UlidMint, keep_freed_memory
 from cinderbank.runs.image_format import REFUSED_AS_RAW
 from cinderbank.runs.volume_properties import is_put_back
 from cinderbank.transfer.disk_import.backup import Import, run_import
+from cinderbank.transfer.disk_import.boot_settings import boot_warnings, inherit_boot_settings, last_import
 from cinderbank.transfer.disk_import.image_formats import FORMATS
+from cinderbank.transfer.disk_import.inspection import MAX_DISK_BYTES
 from cinderbank.transfer.disk_import.local_disk import LocalDisk, open_disk
 from cinderbank.transfer.progress import ProgressMeter
 
 MOST_CHARACTERS = 255
 """Of a name, a description or a metadata value in Cinder."""
 MOST_PAIRS = 32
-MOST_BYTES = 1 << 50
 
 
 def _text(given: str) -> str:
@@ -59,7 +62,7 @@ def _name(given: str) -> str:
 def _size_bytes(given: str) -> int:
     found = re.fullmatch("([0-9]{1,19})(?:([KMGT])(?:I|IB)?)?", given.upper())
     size_bytes = int(found[1]) << 10 * " KMGT".index(found[2] or " ") if found else 0
-    if not 0 < size_bytes <= MOST_BYTES:
+    if not 0 < size_bytes <= MAX_DISK_BYTES:
         raise argparse.ArgumentTypeError(
             f"{given!r} is not a size from 1 byte to 1024TiB; give bytes, or a whole number with KiB, MiB, GiB or TiB"
         )
@@ -73,6 +76,11 @@ def _size_bytes(given: str) -> int:
     Option("--size", type=_size_bytes, help="the exact length of stdin or a pipe, in bytes or such as 20GiB"),
     Option("--bootable", action="store_true", help="restore it as a bootable volume"),
     pairs("--image-property", "NAME=VALUE", "give the restored volume this property, such as hw_firmware_type=uefi"),
+    Option(
+        "--reset-boot-settings",
+        action="store_true",
+        help="do not keep --bootable and the image properties of the last import",
+    ),
     pairs("--tag", "NAME=VALUE", "store this tag with the backup"),
     Option("--description", type=_text, default="", metavar="TEXT", help="store this text with the backup"),
     Option(
@@ -88,9 +96,9 @@ def import_image(arguments: argparse.Namespace) -> int:
     """Store a disk image, a block device or stdin as a backup.
 
     Any site can restore the backup as a Cinder volume. Repeated imports with the
-    same name on the same host are incremental. Holes in sparse files are not read.
-    The format is never guessed, and all formats except raw need qemu-img and
-    qemu-nbd. See docs/import.md.
+    same name on the same host are incremental, and keep the boot settings. Holes in
+    sparse files are not read. The format is never guessed, and all formats except
+    raw need qemu-img and qemu-nbd. See docs/import.md.
 
     Examples:
       cinderbank bank import disk.img --name web --bank ./backups
@@ -106,19 +114,21 @@ def import_image(arguments: argparse.Namespace) -> int:
                 f"Warning: {arguments.file} is mounted or in use. If anything writes to it during the import, the backup"
                 " is not consistent; unmount it, or import a snapshot."
             )
+        _warn(*disk.warnings)
         row: dict[str, Any] = {"name": asked.name, "owner": asked.owner, "volumeID": asked.volume_id}
         row |= {"sizeBytes": disk.size_bytes, "bootable": asked.bootable}
         if arguments.dry_run:
+            _warn(*boot_warnings(asked, disk))
             formats.print_result(
                 arguments.output, {"backups": [], "plan": [row]}, "name owner volumeID sizeBytes", [row]
             )
-            formats.say("nothing was imported, and the bank was not opened")
+            formats.say("nothing was imported, and the bank was not opened, so the plan omits earlier boot settings")
             return OK
         made = _store(asked, disk, arguments)
     about = made.description
     row = {"backupID": about.backup_id, "bankID": made.bank_id, "site": about.site, **row, "baseID": about.base_id}
     row |= {"storedBytes": about.stored_bytes, "sharedBytes": about.reused_bytes, "zeroBytes": made.zero_bytes}
-    row |= {"encrypted": made.hash_key is not None, "contentHash": about.content_hash}
+    row |= {"encrypted": made.hash_key is not None, "contentHash": about.content_hash, "bootable": about.bootable}
     columns = "backupID name owner sizeBytes storedBytes sharedBytes zeroBytes"
     formats.print_result(arguments.output, {"backups": [row]}, columns, [row])
     if about.content_format in REFUSED_AS_RAW:
@@ -157,9 +167,39 @@ def _store(asked: Import, disk: LocalDisk, arguments: argparse.Namespace) -> Man
 
     with open_bank(arguments.bank, writes=True, creates=True) as bank, formats.Bar() as bar:
         bank.require_writable()
+        if not arguments.reset_boot_settings:
+            asked = _with_last_boot_settings(asked, bank)
+        _warn(*boot_warnings(asked, disk))
         require_fit(bank)
         backup_id = UlidMint(SystemClock()).mint_backup_id()
         return run_import(asked, disk, bank, backup_id, ProgressMeter(disk.size_bytes, tell))
+
+
+def _with_last_boot_settings(asked: Import, bank: StoredBank) -> Import:
+    last = last_import(bank, asked.volume_id)
+    if last is None:
+        return asked
+    if isinstance(last, Unreadable):
+        _warn(f"the last import cannot be read ({last.reason}), so only the boot settings that you give now apply")
+        return asked
+    merged = inherit_boot_settings(asked, last.about)
+    if len(merged.image_properties) > MOST_PAIRS:
+        raise InvalidSpec(
+            f"--image-property: with those of the last import there are {len(merged.image_properties)} properties, and at"
+            f" most {MOST_PAIRS} are stored; add --reset-boot-settings"
+        )
+    kept = ["bootable"] if merged.bootable and not asked.bootable else []
+    kept += [f"{name}={value}" for name, value in merged.image_properties.items() if name not in asked.image_properties]
+    if kept:
+        formats.say(
+            f"Keeping the boot settings of the last import: {', '.join(kept)}. --reset-boot-settings drops them."
+        )
+    return merged
+
+
+def _warn(*warnings: str) -> None:
+    for warning in warnings:
+        formats.say(f"Warning: {warning}.")
 
 
 @contextmanager

@@ -7,10 +7,12 @@ input is. The headers are checked here, before qemu sees them, because qemu woul
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from typing import NamedTuple
 from uuid import UUID
 
 from cinderbank.errors import InvalidSpec
+from cinderbank.transfer.disk_import.descriptions import description_kind
 
 RAW = "raw"
 HEAD_BYTES = 64 << 10
@@ -54,9 +56,18 @@ def format_of_content(head: bytes | bytearray) -> str | None:
     return next((each for each, signature in signatures.items() if re.match(signature, head, re.DOTALL)), None)
 
 
-def require_format(name: str, stated: str | None, head: bytes, tail: bytes = b"", *, is_stream: bool = False) -> None:
+def require_format(
+    name: str,
+    stated: str | None,
+    head: bytes,
+    tail: bytes = b"",
+    *,
+    is_stream: bool = False,
+    doubts: Sequence[str] = (),
+) -> None:
     """Raise InvalidSpec (ImageFormatUnclear) unless the input `name` may be read as the user has `stated`, or as raw if
-    that is None. `head` and `tail` are its first HEAD_BYTES and its last VHD_FOOTER_BYTES."""
+    that is None. `head` and `tail` are its first HEAD_BYTES and its last VHD_FOOTER_BYTES. `doubts` say why the file
+    may not be the whole, current disk, and come before any advice to import it."""
     if stated == RAW:
         return
     found = [each for each, signature in _CONTAINERS.items() if re.match(signature, head, re.DOTALL)]
@@ -66,47 +77,76 @@ def require_format(name: str, stated: str | None, head: bytes, tail: bytes = b""
     first = "save it as a file, and " if is_stream else ""
     seen = [(f"a {each} image", f"{first}give --format {each} to import the disk in it") for each in found]
     seen += [(what, remedy) for signature, what, remedy in _UNREADABLE if re.match(signature, head, re.DOTALL)]
+    if kind := description_kind(head):
+        seen.append((kind, "it is not a disk, so import each disk image that it names"))
     if seen or stated:
         what, remedy = seen[0] if seen else ("a raw disk", "leave out --format")
-        but = f", not like a {stated} image" if stated else ""
-        message = f"{name} looks like {what}{but}; {remedy}. With --format raw its bytes are imported as they are"
+        problem = f"{name} looks like {what}" + (f", not like a {stated} image" if stated else "")
+        if doubts:
+            message = ". ".join([problem, *doubts, f"To use only this file anyway, {remedy}"])
+        else:
+            message = f"{problem}; {remedy}. With --format raw its bytes are imported as they are"
         raise InvalidSpec(message, reason="ImageFormatUnclear")
 
 
-def require_self_contained(name: str, disk_format: str, read: Read) -> None:
-    """Raise InvalidSpec (ImageNotSelfContained) if the disk in this container cannot be read from it alone."""
+def require_self_contained(name: str, disk_format: str, read: Read, doubts: Sequence[str] = ()) -> None:
+    """Raise InvalidSpec (ImageNotSelfContained) if the disk in this container cannot be read from it alone. `doubts`
+    replace the usual remedy, which assumes that the file represents the whole, current disk."""
     check = {"qcow2": _qcow2, "vmdk": _vmdk, "vhdx": _vhdx, "vhd": _vhd, "vdi": _vdi}[disk_format]
-    if problem := check(read):
-        raise InvalidSpec(f"{name} {problem}", reason="ImageNotSelfContained")
+    if refusal := check(read):
+        problem, remedy = refusal
+        raise InvalidSpec(f"{name} {problem}. {'. '.join(doubts) or remedy}", reason="ImageNotSelfContained")
 
 
-_FLATTEN = "If you trust the image, make a single file of it with `qemu-img convert -O raw`"
-_MERGE = "is a differencing image, which needs its parent. Merge it in the hypervisor, or export the virtual machine"
+_Refusal = tuple[str, str] | None
+"""The problem and its remedy."""
+_FLATTEN = (
+    "If you trust the image, make a single file with `qemu-img convert -O raw`, from the image or descriptor that the"
+    " virtual machine currently uses, so that it includes all snapshots"
+)
+_MERGE = "is a differencing image, which needs its parent", "Merge it in the hypervisor, or export the virtual machine"
 
 
 def _little(data: bytes) -> int:
     return int.from_bytes(data, "little")
 
 
-def _qcow2(read: Read) -> str:
+def _qcow2(read: Read) -> _Refusal:
     has_feature_bits = int.from_bytes(read(4, 4)) >= 3
     if any(read(8, 8)):
-        return f"names a backing file. {_FLATTEN}"
+        return "names a backing file", _FLATTEN
     if has_feature_bits and int.from_bytes(read(72, 8)) & 0b100:
-        return f"has its data in an external data file. {_FLATTEN}"
+        return "has its data in an external data file", _FLATTEN
     if any(read(32, 4)):
-        return "is encrypted. Decrypt it with `qemu-img convert`"
-    return ""
+        return "is encrypted", "Decrypt it with `qemu-img convert`"
+    return None
 
 
-_VMDK_EXTENT = re.compile(r'^\s*(?:RW|RDONLY|NOACCESS)\s+\d+\s+(\w+)(?:\s+"([^"\n]{0,255})")?', re.MULTILINE)
+_VMDK_EXTENT = re.compile(
+    r'^[^\S\n]*(?:RW|RDONLY|NOACCESS)\s+(\d+)\s+(\w+)(?:\s+"([^"\n]{0,255})"[ \t]*(\d*))?', re.MULTILINE
+)
 _VMDK_PARENT = re.compile(r"parentFileNameHint|parentCID\s*=\s*(?!\s|ffffffff)", re.IGNORECASE)
 _VMDK_SNAPSHOT = (
-    "is a snapshot, which needs its parent. Consolidate the snapshots, or clone the disk with `vmkfstools -i`"
+    "is a snapshot, which needs its parent",
+    "Consolidate the snapshots, or run `vmkfstools -i` on the descriptor that the virtual machine currently uses",
 )
 
 
-def _vmdk(read: Read) -> str:
+class VmdkExtent(NamedTuple):
+    sectors: int
+    kind: str
+    file: str
+    has_offset: bool
+
+
+def vmdk_extents(descriptor: str) -> list[VmdkExtent]:
+    return [
+        VmdkExtent(int(sectors[:20]), kind, file, bool(offset.strip("0")))  # int() rejects thousands of digits
+        for sectors, kind, file, offset in _VMDK_EXTENT.findall(descriptor)
+    ]
+
+
+def _vmdk(read: Read) -> _Refusal:
     def text_at(offset: int) -> str:
         return read(offset, HEAD_BYTES).partition(b"\0")[0].decode(errors="replace")
 
@@ -120,27 +160,29 @@ def _vmdk(read: Read) -> str:
     if _VMDK_PARENT.search(descriptor) or _VMDK_PARENT.search(text_at(512)):
         return _VMDK_SNAPSHOT
     # Without a capacity, qemu opens the extents that the descriptor names.
-    has_capacity, extents = any(read(12, 8)), _VMDK_EXTENT.findall(descriptor)
+    has_capacity, extents = any(read(12, 8)), vmdk_extents(descriptor)
     is_single = re.search(r'createType\s*=\s*"(monolithicSparse|streamOptimized)"', descriptor, re.IGNORECASE)
-    if not (has_capacity and is_single and [kind for kind, _ in extents] == ["SPARSE"]):
-        return f"is only a part of a disk, or names other files as its extents. {_FLATTEN}, from its descriptor"
-    return ""
+    if not (has_capacity and is_single and [each.kind for each in extents] == ["SPARSE"]):
+        return "is only a part of a disk, or names other files as its extents", _FLATTEN
+    return None
 
 
-def _vmdk_descriptor(text: str) -> str:
+def _vmdk_descriptor(text: str) -> _Refusal:
     if _VMDK_PARENT.search(text):
         return _VMDK_SNAPSHOT
-    match _VMDK_EXTENT.findall(text):
-        case [("VMFS" | "FLAT", flat)]:
-            return f"is only a descriptor. The disk is in {flat!r}: import that file with --format raw"
-    return f"is only a descriptor, which names other files as its extents. {_FLATTEN}"
+    match vmdk_extents(text):
+        case [VmdkExtent(kind="VMFS" | "FLAT", file=flat, has_offset=False)]:
+            return "is only a descriptor", (
+                f"Consolidate any snapshots of the virtual machine, and then import the raw disk {flat!r} without --format"
+            )
+    return "is only a descriptor, which names other files as its extents", _FLATTEN
 
 
 _VHDX_METADATA = UUID("8b7ca206-4790-4b9a-b8fe-575f050f886e").bytes_le
 _VHDX_FILE_PARAMETERS = UUID("caa16737-fa36-4d43-b3b6-33f0aa44e76b").bytes_le
 
 
-def _vhdx(read: Read) -> str:
+def _vhdx(read: Read) -> _Refusal:
     """qemu never opens the parent of a VHDX, but its refusal does not say why. It also reports damaged tables."""
 
     def values(table_at: int, header_bytes: int, wanted: bytes) -> list[bytes]:
@@ -152,13 +194,13 @@ def _vhdx(read: Read) -> str:
         for item in values(metadata_at, 32, _VHDX_FILE_PARAMETERS):
             if _little(read(metadata_at + _little(item[:4]) + 4, 4)) & 0b10:
                 return _MERGE
-    return ""
+    return None
 
 
-def _vhd(read: Read) -> str:
+def _vhd(read: Read) -> _Refusal:
     """qemu would read a differencing VHD as a dynamic one, with zeros in place of the parent's data."""
-    return _MERGE if read(0, 8) == b"conectix" and int.from_bytes(read(60, 4)) not in (2, 3) else ""
+    return _MERGE if read(0, 8) == b"conectix" and int.from_bytes(read(60, 4)) not in (2, 3) else None
 
 
-def _vdi(read: Read) -> str:
-    return _MERGE if _little(read(76, 4)) not in (1, 2) else ""
+def _vdi(read: Read) -> _Refusal:
+    return _MERGE if _little(read(76, 4)) not in (1, 2) else None

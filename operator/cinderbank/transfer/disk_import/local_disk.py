@@ -7,8 +7,10 @@ import fcntl
 import os
 import select
 import stat
+import sys
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
+from pathlib import Path
 from typing import NamedTuple
 
 from cinderbank.bank.format.chunk import DEFAULT_CHUNK_BYTES
@@ -18,15 +20,20 @@ from cinderbank.transfer.disk_import.image_formats import (
     HEAD_BYTES,
     RAW,
     VHD_FOOTER_BYTES,
+    Read,
     require_format,
     require_self_contained,
 )
+from cinderbank.transfer.disk_import.inspection import inspect_disk
+from cinderbank.transfer.disk_import.partition_table import DEFAULT_SECTOR_BYTES
 from cinderbank.transfer.disk_import.qemu import open_container
+from cinderbank.transfer.disk_import.related_files import related_file_warnings
 from cinderbank.transfer.image_reader import Extent
 
 STDIN = "-"
 READ_BYTES = DEFAULT_CHUNK_BYTES
 """Reads are aligned to this, so that a chunk is not copied."""
+_BLKSSZGET = 0x1268
 
 
 class LocalDisk(NamedTuple):
@@ -35,6 +42,10 @@ class LocalDisk(NamedTuple):
     """Raises OSError, DataCorrupt (ImageUnreadable, InputSizeMismatch) or Conflict (InputChanged), also after the last one."""
     is_in_use: bool = False
     """True for a block device that is mounted, or that the kernel or a program holds exclusively."""
+    warnings: tuple[str, ...] = ()
+    """Why this may not be a whole, current and usable disk."""
+    may_need_uefi: bool = False
+    is_partition: bool = False
 
 
 @contextmanager
@@ -52,12 +63,12 @@ def open_disk(path: str, stated_format: str | None, stated_bytes: int | None) ->
             yield _stream(file, stated_format, stated_bytes)
             return
         is_in_use = stat.S_ISBLK(file.mode) and not _claim(stack, path)
-        size_bytes, extents = _seekable(stack, file, stated_format)
-        if not size_bytes:
-            raise InvalidSpec(f"{name} is empty; there is nothing to import")
-        if stated_bytes not in (None, size_bytes):
-            raise InvalidSpec(f"--size is {stated_bytes} bytes, but {name} has {size_bytes}; leave it out for a file")
-        yield LocalDisk(size_bytes, extents, is_in_use)
+        disk = _seekable(stack, file, stated_format)
+        if stated_bytes not in (None, disk.size_bytes):
+            raise InvalidSpec(
+                f"--size is {stated_bytes} bytes, but {name} has {disk.size_bytes}; leave it out for a file"
+            )
+        yield disk._replace(is_in_use=is_in_use)
 
 
 def _claim(stack: ExitStack, path: str) -> bool:
@@ -90,6 +101,26 @@ class _File:
         with self._named_errors():
             written_ns = os.fstat(self.descriptor).st_mtime_ns if stat.S_ISREG(self.mode) else 0
             return os.lseek(self.descriptor, 0, os.SEEK_END), written_ns
+
+    def sector_bytes(self) -> int:
+        """The logical sector size of a block device, and the default for any other input."""
+        if not stat.S_ISBLK(self.mode):
+            return DEFAULT_SECTOR_BYTES
+        with self._named_errors():
+            return int.from_bytes(fcntl.ioctl(self.descriptor, _BLKSSZGET, bytes(4)), sys.byteorder)
+
+    def is_partition(self) -> bool:
+        device = os.fstat(self.descriptor).st_rdev
+        return stat.S_ISBLK(self.mode) and os.path.exists(
+            f"/sys/dev/block/{os.major(device)}:{os.minor(device)}/partition"
+        )
+
+    def doubts(self, head: bytes, tail: bytes = b"") -> tuple[str, ...]:
+        """The warnings from the folder of a regular file, also if it was opened through a link or as stdin."""
+        if not stat.S_ISREG(self.mode):
+            return ()
+        path = Path(os.path.realpath(f"/proc/self/fd/{self.descriptor}"))
+        return related_file_warnings(path, os.fstat(self.descriptor).st_size, head, tail)
 
     def read_at(self, offset: int, length: int) -> bytes:
         """Returns fewer bytes only at the end of the file."""
@@ -131,12 +162,10 @@ class _File:
             yield start, end
 
 
-def _seekable(stack: ExitStack, file: _File, stated_format: str | None) -> tuple[int, Iterator[Extent]]:
+def _seekable(stack: ExitStack, file: _File, stated_format: str | None) -> LocalDisk:
     version = file.version()
     file_bytes = version[0]
-
-    def peek(offset: int, length: int) -> bytes:
-        return file.read_at(offset, length) if 0 <= offset < file_bytes else b""
+    peek = _bounded(file.read_at, file_bytes)
 
     def unchanged(extents: Iterable[Extent]) -> Iterator[Extent]:
         try:
@@ -161,13 +190,35 @@ def _seekable(stack: ExitStack, file: _File, stated_format: str | None) -> tuple
             raise _wrong_size(f"{file.name} ends after {offset + len(data)} bytes, but its size is {file_bytes}")
         return data
 
-    require_format(file.name, stated_format, peek(0, HEAD_BYTES), peek(file_bytes - VHD_FOOTER_BYTES, VHD_FOOTER_BYTES))
+    head, tail = peek(0, HEAD_BYTES), peek(file_bytes - VHD_FOOTER_BYTES, VHD_FOOTER_BYTES)
+    doubts = file.doubts(head, tail)
+    require_format(file.name, stated_format, head, tail, doubts=doubts)
     if stated_format is None or stated_format == RAW:
-        return file_bytes, unchanged(_extents(file.data_ranges(file_bytes), read))
-    require_self_contained(file.name, stated_format, peek)
-    is_device = stat.S_ISBLK(file.mode)
-    disk = stack.enter_context(open_container(file.name, file.descriptor, stated_format, is_device=is_device))
-    return disk.size_bytes, unchanged(_extents(disk.data_ranges(), disk.read))
+        size_bytes, extents = file_bytes, _extents(file.data_ranges(file_bytes), read)
+        content, sector_bytes, is_partition = peek, file.sector_bytes(), file.is_partition()
+    else:
+        require_self_contained(file.name, stated_format, peek, doubts)
+        is_device = stat.S_ISBLK(file.mode)
+        disk = stack.enter_context(open_container(file.name, file.descriptor, stated_format, is_device=is_device))
+        size_bytes, extents = disk.size_bytes, _extents(disk.data_ranges(), disk.read)
+        content, sector_bytes, is_partition = _bounded(disk.read, size_bytes), DEFAULT_SECTOR_BYTES, False
+    found = inspect_disk(file.name, size_bytes, content, sector_bytes, is_format_stated=stated_format is not None)
+    return LocalDisk(
+        size_bytes,
+        unchanged(extents),
+        warnings=doubts + found.warnings,
+        may_need_uefi=found.may_need_uefi,
+        is_partition=is_partition,
+    )
+
+
+def _bounded(read: Read, size_bytes: int) -> Read:
+    """Make `read` safe for the offsets in an untrusted header."""
+
+    def bounded(offset: int, length: int) -> bytes:
+        return read(offset, min(length, size_bytes - offset)) if length and 0 <= offset < size_bytes else b""
+
+    return bounded
 
 
 def _extents(ranges: Iterable[tuple[int, int]], read: Callable[[int, int], bytes]) -> Iterator[Extent]:
@@ -189,13 +240,21 @@ def _stream(file: _File, stated_format: str | None, size_bytes: int | None) -> L
     with suppress(OSError):  # it may be no pipe
         fcntl.fcntl(file.descriptor, fcntl.F_SETPIPE_SZ, MIB)
     head = file.read_next(READ_BYTES)
-    require_format(file.name, stated_format, bytes(head[:HEAD_BYTES]), is_stream=True)
+
+    def peek(offset: int, length: int) -> bytes:
+        return bytes(head[offset : offset + length])
+
+    doubts = file.doubts(peek(0, HEAD_BYTES))
+    require_format(file.name, stated_format, peek(0, HEAD_BYTES), is_stream=True, doubts=doubts)
 
     def ended_after(count: int) -> DataCorrupt:
         return _wrong_size(f"{file.name} has ended after {count} of the {size_bytes} bytes of --size")
 
     if len(head) < min(size_bytes, READ_BYTES):  # before a bank is created
         raise ended_after(len(head))
+    # The stream must have exactly the stated size, so its table can be judged before the rest has arrived.
+    name = f"{file.name} (with --size {size_bytes})"
+    found = inspect_disk(name, size_bytes, peek, file.sector_bytes(), is_format_stated=stated_format is not None)
 
     def extents(data: memoryview) -> Iterator[Extent]:
         offset, tail = 0, b""
@@ -209,7 +268,13 @@ def _stream(file: _File, stated_format: str | None, size_bytes: int | None) -> L
             raise ended_after(offset)
         require_format(file.name, stated_format, b"", tail, is_stream=True)
 
-    return LocalDisk(size_bytes, extents(head))
+    return LocalDisk(
+        size_bytes,
+        extents(head),
+        warnings=doubts + found.warnings,
+        may_need_uefi=found.may_need_uefi,
+        is_partition=file.is_partition(),
+    )
 
 
 def _wrong_size(what: str) -> DataCorrupt:

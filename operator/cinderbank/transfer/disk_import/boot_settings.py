@@ -1,0 +1,38 @@
+"""The boot settings of an import: what it keeps from the last import, and whether they suit the disk."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from cinderbank.bank.bank import StoredBank
+from cinderbank.bank.catalog.listing import Filter, sealed_keys
+from cinderbank.bank.stored_catalog import StoredCatalog
+from cinderbank.facts import VolumeId
+from cinderbank.ports.bank import BackupDescription, Described, Unreadable
+from cinderbank.transfer.disk_import.backup import Import
+from cinderbank.transfer.disk_import.local_disk import LocalDisk
+
+
+def last_import(bank: StoredBank, volume_id: VolumeId) -> Described | Unreadable | None:
+    """Describe this site's newest backup of the volume. Unlike `bank.previous`, it reports one that cannot be read."""
+    keys = list(sealed_keys(bank.store, Filter(bank.site, volume_id)))
+    return next(filter(None, map(StoredCatalog(bank).look, reversed(keys))), None)
+
+
+def inherit_boot_settings(asked: Import, last: BackupDescription) -> Import:
+    """Add the bootable flag and each image property that the user has not given."""
+    properties = {**last.image_metadata, **asked.image_properties}
+    return replace(asked, bootable=asked.bootable or last.bootable, image_properties=properties)
+
+
+def boot_warnings(asked: Import, disk: LocalDisk) -> list[str]:
+    """Say why a server may not boot from the restored volume."""
+    warnings = []
+    if disk.may_need_uefi and not asked.image_properties.get("hw_firmware_type"):
+        warnings.append(
+            "the disk has an EFI system partition, but no firmware type is given, and servers use BIOS by default. Add"
+            " --image-property hw_firmware_type=uefi, or hw_firmware_type=bios if the guest boots that way"
+        )
+    if disk.is_partition and asked.bootable:
+        warnings.append("the device is a partition, so it probably has no boot loader. Import the whole disk")
+    return warnings

@@ -1,0 +1,40 @@
+"""Recognizes the text files that describe a virtual machine, which users mistake for its disk."""
+
+from __future__ import annotations
+
+import codecs
+import re
+
+_XML_ROOT = re.compile(r"(?:\s|<\?.*?\?>|<!--.*?-->|<!DOCTYPE[^>]*>)*+<(?:[\w.-]+:)?([\w.-]+)", re.DOTALL)
+_BY_XML_ROOT = {
+    "Envelope": "an OVF description",
+    "VirtualBox": "a VirtualBox machine description",
+    "domain": "a libvirt domain description",
+    "domainsnapshot": "a libvirt snapshot description",
+    "Foundry": "a VMware VMXF description",
+    "Parallels_disk_image": "a Parallels disk description",
+}
+_BY_LINE = {
+    r'createType[ \t]*=[ \t]*"': "a VMDK descriptor",
+    r"(?:\.encoding|config\.version|virtualHW\.version|\w+:\d+\.fileName)[ \t]*=": "a VMware description (VMX or VMSD)",
+    r"SHA[\d-]+ ?\(.{1,255}\) ?= ?[0-9a-f]+": "an OVF manifest or another list of checksums",
+    r"(?:scsi|sata|ide|virtio)\d+: [\w.-]+:\S": "a Proxmox machine description",
+}
+
+
+def as_text(head: bytes) -> str:
+    """Decode the start of a file, or return an empty string if it is binary. A disk has zeros in its first sectors."""
+    if head.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
+        encoding = "utf-16"
+    else:
+        encoding = {0: "utf-16-be", 1: "utf-16-le"}.get(head.find(0, 0, 2), "utf-8-sig")
+    text = head.decode(encoding, errors="replace")
+    return "" if re.search(r"[\x00-\x08]", text) else text.replace("\r", "\n")
+
+
+def description_kind(head: bytes) -> str | None:
+    """Return a phrase such as "an OVF description" for a file that starts with these bytes, or None."""
+    text = as_text(head)
+    if root := _XML_ROOT.match(text):
+        return _BY_XML_ROOT.get(root[1])
+    return next((kind for line, kind in _BY_LINE.items() if re.search(rf"(?im)^[ \t]*{line}", text)), None)

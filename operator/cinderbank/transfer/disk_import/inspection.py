@@ -1,0 +1,83 @@
+"""Decides from the size and content of an input whether it is a whole disk."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from cinderbank.errors import InvalidSpec
+from cinderbank.transfer.disk_import.descriptions import as_text, description_kind
+from cinderbank.transfer.disk_import.image_formats import HEAD_BYTES, Read
+from cinderbank.transfer.disk_import.partition_table import (
+    DEFAULT_SECTOR_BYTES,
+    PartitionTable,
+    read_partition_table,
+    size_by_backup_gpt,
+)
+
+MAX_DISK_BYTES = 1 << 50
+_ISO_SIGNATURE_OFFSET = 32769
+_USE_WHOLE_DISK = (
+    "Copy the whole disk again, or join its parts; for a split VMDK, run `qemu-img convert -O raw` on the descriptor"
+    " that the virtual machine currently uses"
+)
+
+
+class Inspection(NamedTuple):
+    warnings: tuple[str, ...]
+    may_need_uefi: bool
+
+
+def inspect_disk(name: str, size_bytes: int, read: Read, sector_bytes: int, *, is_format_stated: bool) -> Inspection:
+    """Raises InvalidSpec for a disk that is empty or too large. Unless the user has stated the format, it also refuses
+    one that an intact GPT proves to be incomplete (ImageIncomplete). Every other doubt is a warning."""
+    if not size_bytes:
+        raise InvalidSpec(f"{name} is empty; there is nothing to import")
+    if size_bytes > MAX_DISK_BYTES:
+        raise InvalidSpec(
+            f"the disk in {name} has {size_bytes} bytes, and the limit is {MAX_DISK_BYTES >> 40}TiB; shrink the disk"
+        )
+    head, table = read(0, HEAD_BYTES), read_partition_table(read, sector_bytes)
+    warnings = []
+    if table is None:
+        if (disk_bytes := size_by_backup_gpt(read, size_bytes)) > size_bytes:
+            warnings.append(
+                f"{name} has {size_bytes} bytes, but ends with the backup GPT of a disk of {disk_bytes} bytes, so it may"
+                f" be only the last part. {_USE_WHOLE_DISK}"
+            )
+        # Unlike most text files, a disk consists of whole sectors.
+        if (kind := description_kind(head)) or (size_bytes % DEFAULT_SECTOR_BYTES and _is_document(head)):
+            warnings.append(f"{name} looks like {kind or 'a text file'}, not like a disk. Check the file name")
+    elif table.disk_bytes > size_bytes:
+        problem = _too_short(name, size_bytes, table)
+        if table.kind == "GPT" and not table.is_damaged and not is_format_stated:
+            message = f"{problem}. With --format raw its bytes are imported as they are"
+            raise InvalidSpec(message, reason="ImageIncomplete")
+        warnings.append(problem)
+    elif table.is_damaged:
+        warnings.append(
+            f"the GPT partition table of {name} is missing or has a wrong checksum, so the disk may be damaged or"
+            " incomplete. Check the disk with `sgdisk --verify`"
+        )
+    if (sector_bytes := table.sector_bytes if table else sector_bytes) != DEFAULT_SECTOR_BYTES:
+        warnings.append(
+            f"{name} has {sector_bytes}-byte sectors. A volume has 512-byte sectors by default, with which a server finds"
+            f" no partitions on this disk. Restore it to a volume type with {sector_bytes}-byte sectors, or convert its"
+            " partition table"
+        )
+    is_hybrid_iso = head.startswith(b"CD001", _ISO_SIGNATURE_OFFSET)  # boots with either firmware
+    return Inspection(tuple(warnings), table is not None and table.has_efi_partition and not is_hybrid_iso)
+
+
+def _is_document(head: bytes) -> bool:
+    text = as_text(head).strip()
+    return "\ufffd" not in text and ("\n" in text or text.startswith(("<", "{")))
+
+
+def _too_short(name: str, size_bytes: int, table: PartitionTable) -> str:
+    sizes = f"{name} has {size_bytes} bytes, but its {table.kind} partition table needs {table.disk_bytes} bytes"
+    if table.partitions_end is not None and table.partitions_end <= size_bytes:
+        return (
+            f"{sizes}. Its partitions are complete, but the backup GPT is cut off. Extend the disk to that size, and"
+            " repair it with `sgdisk -e`"
+        )
+    return f"{sizes}, so it seems to be only a part of a disk. {_USE_WHOLE_DISK}"
