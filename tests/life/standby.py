@@ -162,6 +162,23 @@ def an_attachment_during_a_ceph_job_voids_its_stamp(shop):
     assert [each.compared_all for each in site.transfers.results] == [False, False, True]
 
 
+def a_refused_rbd_image_shows_its_remedy_and_does_not_stop_a_failover(shop):
+    site = _ready(shop, "Ceph")
+    wal, refusal = site.volumes()[1].id, JobFailed("CephUnusable", "rename the copy", retryable=False)
+
+    def fail_over():
+        site.runs("restore", "--all-pvcs", "--yes", "--wait", "--timeout=20m")
+        assert [each.content for each in site.mount_volumes()] == _data("third") and len(site.cloud.volumes) == 3
+        assert [each.volume_id for each in site.cloud.snapshots.values()] == [wal]  # its recovery point
+
+    site.transfers.failure_of = lambda request: refusal if getattr(request.target, "volume_id", "") == wal else None
+    _back_up(shop)
+    site.until(lambda: refusal.message in site.standby.condition("Synced").message)
+    in_fork(fail_over)
+    site.transfers.failure_of = lambda request: None
+    _synced(site, "third")
+
+
 def a_volume_in_use_is_not_taken(shop):
     site = _ready(shop)
     volume = site.volumes()[0]

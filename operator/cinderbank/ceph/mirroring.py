@@ -41,7 +41,7 @@ def mirror_daemon_ids(pool: c_void_p) -> set[int]:
     except FileNotFoundError:
         return set()
     except TimeoutError:
-        if not reply:  # the OSD is silent, not a watcher
+        if not reply.value:  # the OSD is silent, not a watcher
             raise
     encoded = string_at(reply, length.value)
     call("rados_buffer_free", reply)
