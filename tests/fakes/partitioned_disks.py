@@ -1,4 +1,4 @@
-"""Small disks with a partition table. tests/contract/images/test_partition_table.py uses tables that sfdisk writes."""
+"""Small disks with a partition table. tests/contract/files/test_partition_table.py uses tables that sfdisk writes."""
 
 import struct
 import zlib

@@ -16,7 +16,8 @@ from cinderbank.transfer.disk_import.local_disk import LocalDisk
 def last_import(bank: StoredBank, volume_id: VolumeId) -> Described | Unreadable | None:
     """Describe this site's newest backup of the volume. Unlike `bank.previous`, it reports one that cannot be read."""
     keys = list(sealed_keys(bank.store, Filter(bank.site, volume_id)))
-    return next(filter(None, map(StoredCatalog(bank).look, reversed(keys))), None)
+    catalog = StoredCatalog(bank)
+    return next((found for key in reversed(keys) if (found := catalog.look(key)) is not None), None)
 
 
 def inherit_boot_settings(asked: Import, last: BackupDescription) -> Import:

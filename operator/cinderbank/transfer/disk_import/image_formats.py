@@ -83,7 +83,9 @@ def require_format(
         what, remedy = seen[0] if seen else ("a raw disk", "leave out --format")
         problem = f"{name} looks like {what}" + (f", not like a {stated} image" if stated else "")
         if doubts:
-            message = ". ".join([problem, *doubts, f"To use only this file anyway, {remedy}"])
+            # A template has overlays too, so its user still needs to learn how to read it.
+            anyway = [f"To use only this file anyway, {remedy}"] if seen else []
+            message = ". ".join([problem, *doubts, *anyway])
         else:
             message = f"{problem}; {remedy}. With --format raw its bytes are imported as they are"
         raise InvalidSpec(message, reason="ImageFormatUnclear")

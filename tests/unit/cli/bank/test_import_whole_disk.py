@@ -43,7 +43,7 @@ def test_a_stream_gets_the_warnings_of_a_file(bank):
 def test_advice_does_not_lead_below_a_snapshot(bank):
     write(ESXI.encode(), "web.vmdk"), write(bytes(1 << 20), "web-flat.vmdk"), write(b"COWD", "web-000001-delta.vmdk")
     assert "web-flat" not in bank("import web.vmdk --name web --format vmdk", 64) and "web-000001" in bank.err
-    assert "web-000001" in bank("import web-flat.vmdk --name web --format vmdk", 64)
+    assert "web-000001" in bank("import web-flat.vmdk --name web --format vmdk", 64) and "leave out" not in bank.err
     os.symlink("web-flat.vmdk", "disk")
     imported(bank, "--format raw")
     assert "web-000001" in bank.err
