@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import errno
 import io
+import os
 import tarfile
 import time
 
@@ -32,6 +33,8 @@ def support_bundle(arguments: argparse.Namespace) -> int:
     """
     path = arguments.file or time.strftime("cinderbank-support-%Y%m%d-%H%M%S.tar.gz")
     exists = FileExistsError(errno.EEXIST, "File exists; choose another name", path)
+    if not arguments.file and os.path.islink(path):  # only a link that the user has named is followed
+        raise exists
     destination = Destination(path, if_exists=exists)
     files, compressed = collect(cluster_of(arguments)), io.BytesIO()
     with tarfile.open(None, "w:gz", compressed) as archive:

@@ -77,12 +77,27 @@ def test_a_device_in_use_is_unchanged(bank, attach):
         assert (
             "TargetInUse" in ended("bank export web - --bank ./bank", lambda: os.dup2(os.open(disk, os.O_WRONLY), 1))[2]
         )
+    stacked = shell("losetup", "--find", "--show", "partition")
+    try:
+        assert stacked in bank(f"export web {disk} --overwrite", 64)
+    finally:
+        shell("losetup", "--detach", stacked)
     assert is_intact(disk)
 
 
 def test_a_mounted_device_is_refused(bank, mount):  # noqa: F811
     device = shell("findmnt", "--noheadings", "--output", "SOURCE", "--mountpoint", mount("ext4"))
     assert "TargetInUse" in bank(f"export web {device} --overwrite", 64)
+
+
+def test_an_unfinished_file_has_no_name(mount):  # noqa: F811
+    folder = Path(mount("ext4"))
+    before = {*folder.iterdir()}
+    with Destination(str(folder / "image"), if_exists=None).open() as sink:
+        sink.write(b"data")
+        assert {*folder.iterdir()} == before
+        sink.keep()
+    assert [each.read_bytes() for each in {*folder.iterdir()} - before] == [b"data"]
 
 
 def test_a_replaced_file_keeps_its_owner(bank):

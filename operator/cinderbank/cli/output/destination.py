@@ -69,17 +69,20 @@ class _Stdout(Sink):
 
 
 class _NewFile(Sink):
-    """A sparse file, which has a temporary name until `keep` is called."""
+    """A sparse file, which gets its name when `keep` is called."""
 
-    def __init__(self, descriptor: int, rename: Callable[[], None]) -> None:
+    def __init__(self, descriptor: int, temporary: Path, rename: Callable[[], None]) -> None:
         super().__init__(descriptor, sync=True)
-        self._rename = rename
+        self._temporary, self._rename = temporary, rename
 
     def zeros(self, count: int) -> None:
         os.lseek(self._descriptor, count, os.SEEK_CUR)
 
     def keep(self) -> None:
         super().keep()
+        if not self._temporary.exists():
+            # An absolute path ignores src_dir_fd, but without it Python calls link(), which does not follow the link.
+            os.link(f"/proc/self/fd/{self._descriptor}", self._temporary, src_dir_fd=self._descriptor)
         self._rename()
 
 
@@ -185,23 +188,31 @@ class Destination:
                 raise self._cannot("replace a mount point", OSError(errno.EBUSY, os.strerror(errno.EBUSY)))
         temporary = temporary_name(path)
         try:
-            descriptor = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
+            descriptor = _create_temporary(temporary)
         except OSError as error:
             raise self._cannot(f"create a file in {path.parent}", error) from error
         stack.callback(temporary.unlink, missing_ok=True)
         stack.callback(os.close, descriptor)
         os.ftruncate(descriptor, size_bytes)
         if old is None:
-            return _NewFile(descriptor, partial(rename_without_replacing, temporary, path))
+            return _NewFile(descriptor, temporary, partial(rename_without_replacing, temporary, path))
         try:
             _copy_permissions(path, old, descriptor)
         except OSError as error:
             raise self._cannot(f"keep its owner {old.st_uid}:{old.st_gid} and its mode", error) from error
-        return _NewFile(descriptor, partial(os.replace, temporary, path))
+        return _NewFile(descriptor, temporary, partial(os.replace, temporary, path))
 
     def _cannot(self, action: str, error: OSError) -> OSError:
         in_place = f", or overwrite it in place with `- > {shlex.quote(self._name)}`" if self._status else ""
         return OSError(error.errno, f"cannot {action}: {error.strerror}; choose another path{in_place}", self._name)
+
+
+def _create_temporary(path: Path) -> int:
+    """Where the file system allows it, the file has no name yet, so that a killed process leaves nothing behind."""
+    if sys.platform == "linux" and os.path.isdir("/proc/self/fd"):
+        with suppress(OSError):
+            return os.open(path.parent, os.O_WRONLY | os.O_TMPFILE, 0o600)
+    return os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
 
 
 def _copy_permissions(path: Path, old: os.stat_result, descriptor: int) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import errno
 import fcntl
 import os
+import stat
 import sys
 from contextlib import ExitStack, suppress
 from pathlib import Path
@@ -39,16 +40,31 @@ def claim_device(stack: ExitStack, path: str, size_bytes: int) -> int:
 
 
 def require_unused(path: str) -> None:
-    """Raise InvalidSpec if a loop device or QEMU uses a file or device. Neither of them opens it exclusively."""
+    """Raise InvalidSpec if a loop device or QEMU uses a file, a device, its partitions or the disk that contains it.
+    Neither of them opens it exclusively."""
+    status = os.stat(path)
+    devices = _overlapping_devices(status.st_rdev) if stat.S_ISBLK(status.st_mode) else {}
     for record in Path("/sys/block").glob("loop*/loop/backing_file"):
         with suppress(OSError):
-            if os.path.samefile(record.read_bytes().removesuffix(b"\n"), path):
+            backing = os.stat(record.read_bytes().removesuffix(b"\n"))
+            if os.path.samestat(backing, status) or backing.st_rdev in devices:
                 raise _in_use(path, f"/dev/{record.parents[1].name}")
-    with suppress(OSError), open(path, "r+b", buffering=0) as file:
-        try:
-            fcntl.lockf(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
-            raise _in_use(path, "a program that has locked it, such as a virtual machine (see lslocks)") from None
+    for name in (path, *devices.values()):
+        with suppress(OSError), open(name, "r+b", buffering=0) as file:
+            try:
+                fcntl.lockf(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            except BlockingIOError:
+                raise _in_use(name, "a program that has locked it, such as a virtual machine (see lslocks)") from None
+
+
+def _overlapping_devices(number: int) -> dict[int, str]:
+    """Return the paths, by device number, of this device and of its partitions or its whole disk."""
+    own, found = Path(f"/sys/dev/block/{os.major(number)}:{os.minor(number)}").resolve(), {}
+    with suppress(OSError):
+        others = [own.parent] if (own / "partition").exists() else [each.parent for each in own.glob("*/partition")]
+        for each in (own, *others):
+            found[os.makedev(*map(int, (each / "dev").read_text().split(":")))] = f"/dev/{each.name}"
+    return found
 
 
 def _in_use(path: str, user: str) -> InvalidSpec:
