@@ -63,6 +63,12 @@ def refuse_missing_config(path: str) -> None:
     except OSError:  # `prepare` reports it
         return
     if _OF_A_BANK.intersection(names or ()):
+        if _looks_like_config(path):
+            log.warning(
+                "%s is a directory bank, not a configuration file. If the file or its mount is missing, restore it, because"
+                " its bucket and encryption keys are not used. Otherwise name the bank as %s",
+                *(path, Path(path).as_uri()),
+            )
         return
     was_config = any(map(os.path.exists, _records(path, _SEEN_CONFIGS)))
     if was_config or _looks_like_config(path) or _looks_like_config(os.path.realpath(path)):
@@ -74,9 +80,9 @@ def refuse_missing_config(path: str) -> None:
 
 
 def _looks_like_config(path: str) -> bool:
-    return bool(_CONFIG_SUFFIXES.intersection(Path(path.lower()).suffixes)) or any(
-        map(Path(path).is_relative_to, _CONFIG_AREAS)
-    )
+    suffixes = Path(path.lower()).suffixes
+    has_suffix = _CONFIG_SUFFIXES.intersection(suffixes[-1:]) or {".yaml", ".yml"}.intersection(suffixes)
+    return bool(has_suffix) or any(map(Path(path).is_relative_to, _CONFIG_AREAS))
 
 
 def prepare(store: FilesystemStore, *, creates: bool) -> None:

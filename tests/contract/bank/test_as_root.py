@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import shutil
+import struct
 from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
@@ -77,11 +78,12 @@ def test_a_device_in_use_is_unchanged(bank, attach):
         assert (
             "TargetInUse" in ended("bank export web - --bank ./bank", lambda: os.dup2(os.open(disk, os.O_WRONLY), 1))[2]
         )
-    stacked = shell("losetup", "--find", "--show", "partition")
-    try:
-        assert stacked in bank(f"export web {disk} --overwrite", 64)
-    finally:
-        shell("losetup", "--detach", stacked)
+    for backing in ("partition", "backing"):
+        other = shell("losetup", "--find", "--show", backing)
+        try:
+            assert other in bank(f"export web {disk} --overwrite", 64)
+        finally:
+            shell("losetup", "--detach", other)
     assert is_intact(disk)
 
 
@@ -98,6 +100,31 @@ def test_an_unfinished_file_has_no_name(mount):  # noqa: F811
         assert {*folder.iterdir()} == before
         sink.keep()
     assert [each.read_bytes() for each in {*folder.iterdir()} - before] == [b"data"]
+
+
+def test_a_replaced_file_keeps_its_acl_and_inherits_none(mount):  # noqa: F811
+    folder, name = Path(mount("ext4")), "system.posix_acl_access"
+    entries = (1, 6, -1), (2, 6, USER), (4, 0, -1), (16, 6, -1), (32, 0, -1)
+    acl = struct.pack("<I", 2) + b"".join(struct.pack("<HHi", *each) for each in entries)
+    plain, shared = folder / "plain", folder / "shared"
+    plain.touch(0o640), shared.touch()
+    os.setxattr(shared, name, acl)
+    os.setxattr(folder, "system.posix_acl_default", acl)
+    for path in (plain, shared):
+        Destination(str(path), if_exists=None).write([b"new"])
+    assert name not in os.listxattr(plain) and os.getxattr(shared, name) == acl
+
+
+def test_a_user_replaces_a_private_file_of_a_foreign_group(bank):
+    with TemporaryDirectory() as folder:
+        (path := Path(folder, "image")).touch(0o600)
+        shell("chown", "-R", f"{USER}:4321", folder)
+
+        def write_as_user():
+            os.setuid(USER)
+            Destination(str(path), if_exists=None).write([b"new"])
+
+        assert forked(write_as_user)() == 0 and path.read_bytes() == b"new"
 
 
 def test_a_replaced_file_keeps_its_owner(bank):

@@ -93,6 +93,12 @@ def test_a_truncated_image_is_refused(bank, kind, lost_bytes):
     assert not list(Path("bank").rglob("seals/*"))
 
 
+def test_a_truncated_vdi_creates_no_bank(bank):
+    make("vdi")
+    os.truncate("image", os.path.getsize("image") // 2)
+    assert "truncated" in bank("import image --name web --format vdi", 65) and not list(Path().rglob("bank.json"))
+
+
 def write_text_disk():
     """The disk ends with data that can be compressed, so that the file of each container does."""
     Path("raw").write_text(Random(1).randbytes(MIB // 2).hex())

@@ -28,6 +28,7 @@ from cinderbank.stores import mounts
 _ZEROS = bytes(1 << 20)
 _MAX_LINKS = 40
 _STDOUT = 1
+_ACL = "system.posix_acl_access"
 
 
 class Sink:
@@ -158,7 +159,7 @@ class Destination:
         for each in protected:
             if any(_is_same_file(each, part) for part in (self._path, *self._path.parents)):
                 raise InvalidSpec(f"writing {self._name} would change {each}, which the bank needs; name another file")
-        if stat.S_ISDIR(self._mode):
+        if stat.S_ISDIR(self._mode) or self._name.endswith("/"):
             raise OSError(errno.EISDIR, "it is a directory; name a file in it", self._name)
         if self._number is not None:
             if self._status is None:
@@ -218,10 +219,18 @@ def _create_temporary(path: Path) -> int:
 def _copy_permissions(path: Path, old: os.stat_result, descriptor: int) -> None:
     """Change only what differs, because file systems without owners refuse these calls."""
     new = os.fstat(descriptor)
-    if (new.st_uid, new.st_gid) != (old.st_uid, old.st_gid):
-        os.fchown(descriptor, old.st_uid, old.st_gid)
+    if new.st_uid != old.st_uid:
+        os.fchown(descriptor, old.st_uid, -1)
+    if new.st_gid != old.st_gid:
+        try:
+            os.fchown(descriptor, -1, old.st_gid)
+        except PermissionError:
+            if (old.st_mode & stat.S_IRWXG) >> 3 != old.st_mode & stat.S_IRWXO:  # otherwise the group has no effect
+                raise
     if sys.platform == "linux":
-        for attribute in ("system.posix_acl_access", "security.selinux"):
+        with suppress(OSError):
+            os.removexattr(descriptor, _ACL)  # inherited from the directory
+        for attribute in (_ACL, "security.selinux"):
             with suppress(OSError):
                 os.setxattr(descriptor, attribute, os.getxattr(path, attribute))
     if new.st_mode != old.st_mode:

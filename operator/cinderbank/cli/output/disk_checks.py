@@ -44,17 +44,26 @@ def require_unused(path: str) -> None:
     Neither of them opens it exclusively."""
     status = os.stat(path)
     devices = _overlapping_devices(status.st_rdev) if stat.S_ISBLK(status.st_mode) else {}
-    for record in Path("/sys/block").glob("loop*/loop/backing_file"):
-        with suppress(OSError):
-            backing = os.stat(record.read_bytes().removesuffix(b"\n"))
-            if os.path.samestat(backing, status) or backing.st_rdev in devices:
-                raise _in_use(path, f"/dev/{record.parents[1].name}")
+    loops = _backing_files()
+    own = [status, *(loops.pop(name) for name in devices.values() if name in loops)]
+    for name, backing in loops.items():
+        if backing.st_rdev in devices or any(os.path.samestat(backing, each) for each in own):
+            raise _in_use(path, name)
     for name in (path, *devices.values()):
         with suppress(OSError), open(name, "r+b", buffering=0) as file:
             try:
                 fcntl.lockf(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
             except BlockingIOError:
                 raise _in_use(name, "a program that has locked it, such as a virtual machine (see lslocks)") from None
+
+
+def _backing_files() -> dict[str, os.stat_result]:
+    """Return the status of the file behind each loop device."""
+    found = {}
+    for record in Path("/sys/block").glob("loop*/loop/backing_file"):
+        with suppress(OSError):
+            found[f"/dev/{record.parents[1].name}"] = os.stat(record.read_bytes().removesuffix(b"\n"))
+    return found
 
 
 def _overlapping_devices(number: int) -> dict[int, str]:

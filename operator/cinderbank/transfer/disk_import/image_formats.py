@@ -84,7 +84,7 @@ def require_format(
         problem = f"{name} looks like {what}" + (f", not like a {stated} image" if stated else "")
         if doubts:
             # A template has overlays too, so its user still needs to learn how to read it.
-            anyway = [f"To use only this file anyway, {remedy}"] if seen else []
+            anyway = [f"If this file alone is the whole disk that you want, {remedy}"] if seen else []
             message = ". ".join([problem, *doubts, *anyway])
         else:
             message = f"{problem}; {remedy}. With --format raw its bytes are imported as they are"

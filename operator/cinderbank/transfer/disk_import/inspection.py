@@ -58,6 +58,11 @@ def inspect_disk(name: str, size_bytes: int, read: Read, sector_bytes: int, *, i
             f"the GPT partition table of {name} is missing or has a wrong checksum, so the disk may be damaged or"
             " incomplete. Check the disk with `sgdisk --verify`"
         )
+    elif table.lacks_backup_gpt:
+        warnings.append(
+            f"the backup GPT at the end of {name} is missing, so the disk may have been copied or converted only in part."
+            " Compare it with its source"
+        )
     if (sector_bytes := table.sector_bytes if table else sector_bytes) != DEFAULT_SECTOR_BYTES:
         warnings.append(
             f"{name} has {sector_bytes}-byte sectors. A volume has 512-byte sectors by default, with which a server finds"

@@ -8,6 +8,7 @@ import os
 import select
 import stat
 import sys
+from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
@@ -203,6 +204,8 @@ def _seekable(stack: ExitStack, file: _File, stated_format: str | None) -> Local
         size_bytes, extents = disk.size_bytes, _extents(disk.data_ranges(), disk.read)
         content, sector_bytes, is_partition = _bounded(disk.read, size_bytes), DEFAULT_SECTOR_BYTES, False
     found = inspect_disk(file.name, size_bytes, content, sector_bytes, is_format_stated=stated_format is not None)
+    if stated_format not in (None, RAW):
+        deque(disk.data_ranges(), maxlen=0)  # finds a truncated image before a bank is created
     return LocalDisk(
         size_bytes,
         unchanged(extents),

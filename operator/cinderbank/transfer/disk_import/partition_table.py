@@ -38,6 +38,8 @@ class PartitionTable:
     """The offset after the last partition, if the entries could be read."""
     has_efi_partition: bool = False
     is_damaged: bool = False
+    lacks_backup_gpt: bool = False
+    """True if its sector could be read, and holds something else."""
 
 
 class _GptHeader(NamedTuple):
@@ -112,4 +114,12 @@ def _gpt(read: Read, header: _GptHeader, sector_bytes: int) -> PartitionTable:
         return PartitionTable("GPT", sector_bytes, disk_bytes, is_damaged=True)
     entries = [_GPT_ENTRY.unpack_from(data, offset) for offset in range(0, length, header.entry_bytes)]
     end = max((last + 1 for kind, last in entries if any(kind)), default=0) * sector_bytes
-    return PartitionTable("GPT", sector_bytes, max(disk_bytes, end), end, any(kind == _GPT_EFI for kind, _ in entries))
+    backup = read(header.backup_sector * sector_bytes, sector_bytes)
+    return PartitionTable(
+        "GPT",
+        sector_bytes,
+        max(disk_bytes, end),
+        end,
+        has_efi_partition=any(kind == _GPT_EFI for kind, _ in entries),
+        lacks_backup_gpt=len(backup) == sector_bytes and not _gpt_header(backup),
+    )

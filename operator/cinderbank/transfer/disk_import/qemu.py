@@ -110,6 +110,7 @@ class QemuDisk:
             yield entry["start"], end
         if end != self.size_bytes:
             raise self._unreadable(f"qemu-img map has ended at byte {end} of {self.size_bytes}")
+        child.communicate()
 
     def read(self, offset: int, length: int) -> bytes:
         self._send(_REQUEST.pack(_REQUEST_MAGIC, 0, 0, offset, offset, length))

@@ -18,7 +18,7 @@ _IMAGE_SUFFIXES = (".vmdk", ".qcow2", ".qcow", ".img", ".vdi", ".vhd", ".avhd", 
 _VIRTUALBOX_FOLDER = "Snapshots"
 _MAX_FILES = 500
 _VMDK_NAME = re.compile(r"(.+?)(?:-flat|(-[fs]\d{3,}))?\.vmdk", re.IGNORECASE)
-_SPLIT_NAME = re.compile(r"(.+\.)(?:0\d+|part[-_]?\d+|(?:part[-_]?)?a[a-z])")
+_SPLIT_NAME = re.compile(r"(.+\.)(0\d+|part[-_]?\d+|(?:part[-_]?)?a[a-z])")
 _AUXILIARY_SUFFIXES = ("-ctk.vmdk", ".nvram", ".vmem", ".vmsn", ".vmss", ".vmcx", ".vmrs", ".vmgs")
 
 
@@ -39,18 +39,23 @@ def related_file_warnings(path: Path, size_bytes: int, head: bytes, tail: bytes)
         listed = extents[descriptor]
         is_part = len(listed) > 1 or (not head.startswith(b"KDMV") and listed[0].sectors * 512 > size_bytes)
     else:
-        is_part = _is_named_as_part(path.name, others)
+        vmdk = _VMDK_NAME.fullmatch(path.name)
+        is_part = bool(vmdk and vmdk[2]) and not _descriptor(head)  # an extent has no descriptor of its own
     warnings = []
     if snapshots:
         warnings.append(
-            f"{snapshots[0]!r} seems to be a snapshot of this disk, so {path.name} lacks all that was written since. Merge"
-            " the snapshots (checkpoints) in the hypervisor, or export the virtual machine, and import the result"
+            f"{snapshots[0]!r} seems to be a snapshot of this disk, so {path.name} lacks all that was written since."
+            " Unless this is the template of linked clones, merge the snapshots (checkpoints) in the hypervisor, or export"
+            " the virtual machine, and import the result"
         )
     if is_part:
         warnings.append(
             f"{path.name} seems to be only a part of a disk, according to {repr(descriptor) if descriptor else 'its name'}."
-            " Join all parts; for a VMDK, run `qemu-img convert -O raw` on the descriptor that the virtual machine"
-            " currently uses"
+            " Run `qemu-img convert -O raw` on the descriptor that the virtual machine currently uses"
+        )
+    elif _is_named_as_piece(path.name, others):
+        warnings.append(
+            f"{path.name} seems to be only a part of a file, according to its name. First join all parts in order with `cat`"
         )
     if path.name.lower().endswith(_AUXILIARY_SUFFIXES):
         warnings.append(f"{path.name} is named like a hypervisor's state file, not like a disk. Check the file name")
@@ -120,9 +125,8 @@ def _is_named_as_snapshot(other: str, name: str) -> bool:
     return re.fullmatch(pattern, Path(other).name, re.IGNORECASE) is not None
 
 
-def _is_named_as_part(name: str, others: Mapping[str, bytes]) -> bool:
-    """Apply the naming conventions of VMware and of tools such as split(1)."""
-    if vmdk := _VMDK_NAME.fullmatch(name):
-        return vmdk[2] is not None
+def _is_named_as_piece(name: str, others: Mapping[str, bytes]) -> bool:
+    """Apply the naming conventions of split(1) and of OVA chunks. Suffixes from 01 to 09 alone are rather dates."""
     own = _SPLIT_NAME.fullmatch(name)
-    return own is not None and any(part and part[1] == own[1] for part in map(_SPLIT_NAME.fullmatch, others))
+    suffixes = [it[2] for it in map(_SPLIT_NAME.fullmatch, (name, *others)) if it and own and it[1] == own[1]]
+    return len(suffixes) > 1 and not all(re.fullmatch("0[1-9]", each) for each in suffixes)

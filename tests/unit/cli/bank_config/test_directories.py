@@ -175,10 +175,18 @@ def test_usual_places_of_configuration_files_need_no_local_state(command, path):
     assert f"configuration file {path}" in command(f"bank ls --bank {path}", 64)
 
 
-def test_a_url_creates_a_bank_under_any_name(create, command):
+def test_a_url_creates_a_bank_under_any_name(create, command, caplog):
     Path("bank.conf").mkdir()
     create(create("./bank.conf", 64).split()[-1])
+    assert not caplog.text
     assert BACKUP in command("bank ls --bank ./bank.conf")
+    assert "not a configuration file" in caplog.text
+
+
+def test_a_directory_for_the_backups_of_a_json_file_becomes_a_bank(create):
+    Path("db.json.backups").mkdir()
+    create("./db.json.backups")
+    assert Path("db.json.backups/bank.json").exists()
 
 
 def test_no_bank_is_created_where_a_disk_should_be(create, tmp_path, monkeypatch):

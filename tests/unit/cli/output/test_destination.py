@@ -132,3 +132,8 @@ def test_a_file_that_appears_meanwhile_is_kept(tmp_path):
 def test_a_mistyped_device_does_not_become_a_file():
     with pytest.raises(InvalidSpec, match="no device /dev/no-such-disk"):
         Destination("/dev/no-such-disk", if_exists=None)
+
+
+def test_a_missing_directory_does_not_become_a_file(tmp_path):
+    with pytest.raises(IsADirectoryError):
+        Destination(f"{tmp_path}/new/", if_exists=None)

@@ -29,6 +29,7 @@ DOUBTFUL = {
     "damaged entries": (overwritten(gpt_disk(), 1100, b"x"), "checksum"),
     "short with damaged entries": (overwritten(gpt_disk(), 1100, b"x")[:HALF], "part of a disk"),
     "only a protective MBR": (gpt_disk()[:512], "missing"),
+    "unfinished copy": (gpt_disk()[:HALF] + bytes(HALF), "backup GPT"),
     "second half": (gpt_disk()[HALF:], "last part"),
     "large sectors": (gpt_disk(sector_bytes=4096), "4096-byte"),
     "unknown text": (b"kind: VirtualMachine\nspec: {}\n", "text file"),
