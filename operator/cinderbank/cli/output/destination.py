@@ -162,7 +162,8 @@ class Destination:
         if stat.S_ISDIR(self._mode) or self._name.endswith("/"):
             raise OSError(errno.EISDIR, "it is a directory; name a file in it", self._name)
         if self._number is not None:
-            if self._status is None:
+            # If the shell has not opened this number, one of our own connections may have it.
+            if self._status is None or (stat.S_ISSOCK(self._mode) and not os.get_inheritable(self._number)):
                 raise OSError(errno.EBADF, "this file descriptor is not open; name a file", self._name)
             self._refuse_terminal(os.isatty(self._number))
         elif stat.S_ISREG(self._mode):

@@ -6,6 +6,7 @@ import fcntl
 import json
 import os
 import signal
+import socket
 from contextlib import closing
 from pathlib import Path
 
@@ -75,9 +76,14 @@ def test_stdout_gets_only_the_data(export, name):
 
 
 def test_another_descriptor_is_written_in_place(export):
-    export("/dev/fd/200 --overwrite", code=74)
+    export("/dev/fd/200 --overwrite", lambda: os.closerange(200, 201), code=74)
     export("/dev/fd/200 --overwrite", append_to("old", 200), append_to("old"))
     assert Path("old").read_bytes() == b"old" + CONTENT
+
+
+def test_a_connection_of_the_command_is_no_target():
+    with socket.socket() as own, pytest.raises(OSError, match="not open"):
+        Destination(f"/dev/fd/{own.fileno()}", if_exists=None)
 
 
 def test_data_is_not_mixed_with_stderr(export):
