@@ -346,6 +346,44 @@ def test_a_failing_clean_up_never_spoils_a_committed_backup() -> None:
     assert_backed_up(simulation)
 
 
+@pytest.mark.parametrize("status", ["detaching", "reserved", "extending"])
+@pytest.mark.parametrize("has_failed", [True, False])
+def test_a_snapshot_is_not_deleted_while_its_volume_is_busy(status, has_failed):
+    simulation = BackupSimulation()
+    cloud = simulation.cloud
+    cloud.checks_source_of_snapshots = True
+    run(simulation, until=lambda s: s.steps[-1:] == ["CreateSnapshot" if has_failed else "DeleteVolume"])
+    (snapshot,) = cloud.snapshots.values()
+    if has_failed:
+        snapshot.next = [(cloud.after(1), "error")]
+    volume = cloud.volumes[snapshot.volume_id]
+    volume.status, volume.next = status, [(cloud.after(60), "available")]
+    run(simulation)
+    assert simulation.stored.record.memory.outcome.phase is Phase.COMPLETED
+    assert cloud.snapshots_made == 1 + has_failed and not cloud.snapshots
+
+
+def test_a_volume_that_stays_busy_does_not_block_the_cleanup():
+    simulation = BackupSimulation()
+    run(simulation, until=lambda s: s.steps[-1:] == ["DeleteVolume"])
+    simulation.cloud.volumes["source"].status = "reserved"
+    run(simulation)
+    assert_backed_up(simulation)
+
+
+def test_a_failed_snapshot_that_cannot_be_deleted_fails_the_backup_with_the_remedy():
+    simulation = BackupSimulation()
+    run(simulation, until=lambda s: s.steps[-1:] == ["CreateSnapshot"])
+    (snapshot,) = simulation.cloud.snapshots.values()
+    snapshot.next = [(simulation.cloud.after(1), "error_deleting")]
+    run(simulation, until=lambda s: s.stored.record.memory.outcome is not None)
+    outcome = simulation.stored.record.memory.outcome
+    assert outcome.reason == "SnapshotFailed" and f"--state error {snapshot.id}" in outcome.message
+    snapshot.status = "error"
+    run(simulation)
+    assert not simulation.cloud.snapshots
+
+
 def test_a_snapshot_that_comes_back_is_deleted_again() -> None:
     simulation = BackupSimulation()
     run(simulation, until=lambda s: s.steps[-1:] == ["DeleteSnapshot"])

@@ -361,7 +361,9 @@ class FakeCinder:
             if snapshot.status not in ("available", "error"):
                 raise Conflict(f"snapshot {snapshot_id} status must be available or error")
             snapshot.status = "deleting"
-            snapshot.next = [(cloud.after(cloud.delete_seconds), "gone")]
+            accepted = ("available", "in-use", "backing-up", "deleting", "downloading")
+            fails = cloud.checks_source_of_snapshots and cloud.volumes[snapshot.volume_id].status not in accepted
+            snapshot.next = [(cloud.after(cloud.delete_seconds), "error_deleting" if fails else "gone")]
 
     def delete_volume(self, volume_id: VolumeId) -> None:
         cloud = self.cloud

@@ -265,6 +265,8 @@ class FakeCloud:
         now = self.clock.now()
         self.messages.append(UserMessage(event_id, text, resource_id, now, f"req-{resource_id}"))
 
+    checks_source_of_snapshots = False
+    """Like the NFS driver, fail to delete the snapshot of a busy volume (cinder/volume/drivers/remotefs.py)."""
     flattens_clones = False
     """Cinder's RBD driver does that since 2023.2, so that their snapshot can be deleted."""
 

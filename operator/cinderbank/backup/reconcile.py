@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import replace
 
 from cinderbank.backup.adoption import recorded_conditions, with_earlier
@@ -80,6 +81,7 @@ def _with_own_snapshot(seen: BackupObserved, context: TickContext, backup_id: Ba
         seen = replace(seen, snapshots=context.cinder.snapshots_tagged(intents.BACKUP_TAG, backup_id))
     if not seen.snapshots:
         seen = _with_source(seen, context)
+    seen = _with_source_for_deletion(seen, context)
     return replace(seen, messages=messages_about(_suspects(seen), seen.memory, context.cinder))
 
 
@@ -100,6 +102,7 @@ def _with_resources(
     needs_snapshot = intents.find(memory, intents.SNAPSHOT) and not ceph.job_has_snapshot(seen)
     if (cleaning or needs_snapshot) and not _snapshot_rests(seen):
         seen = if_readable(seen, lambda o: replace(o, snapshots=context.cinder.snapshots_tagged(*tag)), "snapshot")
+        seen = _with_source_for_deletion(seen, context)
     if intents.find(memory, intents.IMAGE) or (cleaning and may_have_image(memory)):
         name = intents.image_name(backup_id)
         seen = if_readable(seen, lambda o: replace(o, images=context.glance.images_named(name)), "image")
@@ -116,6 +119,15 @@ def _with_resources(
         seen = _with_given(seen, context)
     seen = with_updated_memory(replace(seen, messages=messages_about(_suspects(seen), memory, context.cinder)))
     return with_quota_for(next_step(seen), seen, context)
+
+
+def _with_source_for_deletion(seen: BackupObserved, context: TickContext) -> BackupObserved:
+    """Adds the source volume if a snapshot is about to be deleted; see `wait_before_deletion`."""
+    for snapshot in seen.snapshots:
+        if snapshot.status == "error" or (seen.is_ending and snapshot.status == "available"):
+            with suppress(CinderbankError):  # a cleanup does not depend on the source
+                return replace(seen, source=context.cinder.find_volume(snapshot.volume_id))
+    return seen
 
 
 def _with_transports(seen: BackupObserved, context: TickContext) -> BackupObserved:

@@ -41,7 +41,14 @@ from cinderbank.backup.encryption import key_first, own_image_ids, refuse_source
 from cinderbank.backup.quota import quota_step
 from cinderbank.backup.set_rules import set_step
 from cinderbank.backup.size import with_disk_size
-from cinderbank.backup.snapshot import READY_VOLUME, clone_snapshot, is_busy, source_not_found, wait_while_busy
+from cinderbank.backup.snapshot import (
+    READY_VOLUME,
+    clone_snapshot,
+    is_busy,
+    source_not_found,
+    wait_before_deletion,
+    wait_while_busy,
+)
 from cinderbank.backup.steps import (
     BackupMemory,
     BackupObserved,
@@ -292,7 +299,7 @@ def _clean_cloud(o: BackupObserved) -> Step | None:
 def _delete_snapshots(o: BackupObserved) -> Step | None:
     for snapshot in o.snapshots:
         if snapshot.status in DELETABLE_SNAPSHOT:
-            return paced(o, DeleteSnapshot(snapshot.id))
+            return wait_before_deletion(o, "CleaningUp") or paced(o, DeleteSnapshot(snapshot.id))
     for snapshot in o.snapshots:
         message = f"waiting until snapshot {snapshot.id}, which is {snapshot.status}, is deleted"
         return Wait(poll_seconds(deleting_seconds(o, DeleteSnapshot.intent)), "CleaningUp", message)

@@ -31,6 +31,8 @@ from cinderbank.runs.steps import DeleteSnapshot, DeleteVolume, Step, Wait
 
 READY_VOLUME = frozenset({"available", "in-use"})
 """Cinder takes snapshots of volumes with these statuses."""
+_BUSY_SOURCE_SECONDS = 300.0
+"""A volume can stay busy for ever, such as that of a shelved server, and most drivers delete its snapshots anyway."""
 
 
 def temporary_volume(o: BackupObserved) -> VolumeFacts | Step:
@@ -80,7 +82,11 @@ def available_snapshot(o: BackupObserved) -> SnapshotFacts | Step:
         if o.memory.snapshot_taken_at is not None:
             raise _snapshot_lost(o)
         failed = cinder_failure(o, what, "SnapshotFailed", snapshot.id, SNAPSHOT_CREATE)
-        return remove_failed(o, intents.SNAPSHOT, DeleteSnapshot(snapshot.id, because=failed), failed)
+        if snapshot.status == "error_deleting":
+            reset = f"openstack volume snapshot set --state error {snapshot.id}"
+            raise ResourceFailed(f"{failed.message}. Only an administrator can reset it: {reset}", reason=failed.reason)
+        delete = remove_failed(o, intents.SNAPSHOT, DeleteSnapshot(snapshot.id, because=failed), failed)
+        return wait_before_deletion(o, "VolumeBusy") or delete
     if snapshot.status != "deleting" and age > limit.total_seconds():
         raise timed_out("SnapshotTimeout", what, limit)
     return Wait(poll_seconds(age), "Snapshotting", what, lacks_timeout=snapshot.status == "deleting")
@@ -111,6 +117,19 @@ def _source_to_snapshot(o: BackupObserved) -> Step:
 
 def is_busy(volume: VolumeFacts) -> bool:
     return volume.status not in (*READY_VOLUME, "deleting") and "error" not in volume.status
+
+
+def wait_before_deletion(o: BackupObserved, reason: str) -> Wait | None:
+    """Delays the deletion of a snapshot while its volume is busy, for example with a detachment.
+
+    The NFS driver would leave the snapshot in error_deleting, which only an administrator can reset.
+    """
+    age = age_seconds(o, intents.BUSY)
+    if o.source is None or not is_busy(o.source) or age > _BUSY_SOURCE_SECONDS:
+        return None
+    return Wait(
+        poll_seconds(age), reason, f"volume {o.source.id} is {o.source.status}, so its snapshot is deleted later"
+    )
 
 
 def wait_while_busy(o: BackupObserved, volume: VolumeFacts) -> Step:

@@ -9,7 +9,7 @@ The clean-up of a backup deletes in this order: image, volume, snapshot. That of
 |---|---|---|
 | image | every status except `deleted` and `pending_delete`, which count as gone | |
 | volume | DELETABLE_VOLUME | wait: Cinder answers 400 |
-| snapshot | DELETABLE_SNAPSHOT, once none of our volumes is left | wait |
+| snapshot | DELETABLE_SNAPSHOT, once none of our volumes is left and the source is not busy | wait |
 
 The order is that of Ceph: a snapshot with a clone is busy. Cinder accepts its delete with 202, and the snapshot becomes
 `available` again with only a user message. So a delete counts as done only once a listing no longer shows the resource.
