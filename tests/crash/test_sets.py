@@ -191,7 +191,7 @@ def test_all_snapshots_come_between_the_hooks_and_before_any_data_moves() -> Non
     assert shop.creates() == "sssvvv"
     assert (shop.reasons("Ready"), shop.reasons("Together")) == (["Committed"] * 3, ["TakenTogether"] * 3)
     of_set = {SET_TAG: "shop", TOGETHER_TAG: "true", CONSISTENT_TAG: "true"}
-    of_set[SET_LEADER_TAG] = shop.jobs[shop.keys[0]].backup_id
+    of_set[SET_LEADER_TAG] = shop.raw(shop.keys[0])["status"]["backupID"]
     assert shop.jobs[shop.keys[2]].tags == {OBJECT_TAG: "team/n0002", SET_SIZE_TAG: "3", **of_set}
     db, fs = shop.pods.freezes.values()
     assert db.since < fs.since < fs.until < db.until
@@ -345,5 +345,5 @@ def test_a_partial_set_is_backed_up_and_claims_nothing() -> None:
     assert shop.work().check().reasons("Ready") == ["Committed"] * 2
     assert shop.reasons("Together") == shop.reasons("Consistent") == ["SetPartial"] * 2
     of_set = {SET_TAG: "shop", TOGETHER_TAG: "false", CONSISTENT_TAG: "false"}
-    of_set[SET_LEADER_TAG] = shop.jobs[shop.keys[0]].backup_id
+    of_set[SET_LEADER_TAG] = shop.raw(shop.keys[0])["status"]["backupID"]
     assert shop.jobs[shop.keys[0]].tags == {OBJECT_TAG: "team/n0000", SET_SIZE_TAG: "2", **of_set}
