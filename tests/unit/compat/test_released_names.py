@@ -141,6 +141,7 @@ def test_the_reference_recommends_only_public_names_and_its_script_works(capsys)
     recommended = {f"python {module}:{name}" for module, names in rows for name in re.findall(r"\w+", names)}
     listed = {f"python {module}:{name}" for module, _ in rows for name in vars(resolve_name(module)).get("__all__", ())}
     assert all(f"`{each.kind}Spec`" in page and f"`{each.kind}Status`" in page for each in RESOURCES)
+    assert recommended
     assert recommended - listed - {each.partition("(")[0] for each in RELEASED} == set()
     exec(re.search(r"```python\n(.+?)```", page, re.S)[1], {})
     assert "spec.source.volumeID" in capsys.readouterr().out
