@@ -37,7 +37,7 @@ class Player:
         self.child = None
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def play():
     player = Player()
     yield player.play

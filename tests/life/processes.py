@@ -10,7 +10,8 @@ ROOT = Path(__file__).parents[2]
 
 
 def environment(source=ROOT / "operator"):
-    return {"PATH": os.environ["PATH"], "PYTHONPATH": str(source), "PYTHONHASHSEED": "0"}
+    inherited = {name: os.environ[name] for name in ("PATH", "COVERAGE_PROCESS_START") if name in os.environ}
+    return {**inherited, "PYTHONPATH": str(source), "PYTHONHASHSEED": "0"}
 
 
 def scenes_of(module, **marks):
