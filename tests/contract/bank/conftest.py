@@ -1,4 +1,13 @@
-"""The object stores that these tests run against: one in memory, a directory, and three real S3 servers."""
+"""The object stores that these tests run against: one in memory, a directory, and three real S3 servers.
+
+To run the tests on another S3 server, describe it in CINDERBANK_S3_SERVER, as JSON with the fields of `ExtraServer`:
+
+    server = ExtraServer("radosgw", "http://127.0.0.1:7480", "key", "secret", "18.2.7", ("radosgw-admin", "--conf", path))
+    subprocess.run([sys.executable, "-m", "pytest", "tests/contract/bank"], env=os.environ | server.environment())
+
+Only the tests that have the server's kind as a parameter are then selected. They create their own buckets and users.
+Only test_transfer.py needs the test environment, for Glance. It is deselected if there is none.
+"""
 
 from __future__ import annotations
 
@@ -9,6 +18,7 @@ from contextlib import closing, contextmanager
 from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -18,6 +28,7 @@ from cinderbank.stores.config import BankConfig, Directory
 from cinderbank.stores.filesystem import FilesystemStore
 from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
 from cinderbank.stores.s3.store import S3Store
+from tests.contract.bank.extra_server import EXTRA
 from tests.fakes.backups import SITE
 from tests.fakes.object_store import MemoryStore
 from tests.rig import s3 as rig_s3
@@ -26,6 +37,32 @@ from tests.stage.required import missing
 
 DIRECTORY = "directory"
 RIG_ENV = Path(__file__).parents[3] / ".rig" / "env"
+SERVERS = (EXTRA.kind,) if EXTRA else rig_s3.CHOICES
+MAIN_SERVER = SERVERS[0]
+"""For tests that need only one S3 server."""
+
+
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    if EXTRA:
+        others = {item for item in items if item.path.parent == Path(__file__).parent and not _uses_extra(item)}
+        config.hook.pytest_deselected(items=list(others))
+        items[:] = [item for item in items if item not in others]
+
+
+def _uses_extra(item: pytest.Item) -> bool:
+    if item.path.name == "test_transfer.py" and not RIG_ENV.exists():
+        return False
+    values = item.callspec.params.values() if hasattr(item, "callspec") else ()
+    words = [word for value in values for word in (value if isinstance(value, tuple) else (value,))]
+    return {kind for kind in (*rig_s3.CHOICES, *SERVERS) if kind in words} == set(SERVERS)
+
+
+@pytest.fixture(autouse=True)
+def _users_of_extra_server(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Makes LockedBucket create its users on the extra server."""
+    if EXTRA:
+        monkeypatch.setattr("tests.stage.locked_bucket.Rig", SimpleNamespace(open=lambda: EXTRA))
+        monkeypatch.setattr("tests.rig.openstack.ceph.add_radosgw_user", type(EXTRA).add_user)
 
 
 def rig_environment() -> dict[str, str]:
@@ -39,6 +76,10 @@ def rig_environment() -> dict[str, str]:
 @cache
 def _ready(server: str) -> rig_s3.Store | str:
     """The server, started if need be; else why it is not there. Asked for once in a session."""
+    if EXTRA and server == EXTRA.kind:
+        found = EXTRA.store()
+        found.make_bucket(found.bucket)
+        return found
     try:
         rig = Rig.open()
     except RigIsDown as error:
@@ -49,7 +90,7 @@ def _ready(server: str) -> rig_s3.Store | str:
     return rig_s3.ready_store(rig, server)
 
 
-@pytest.fixture(params=rig_s3.CHOICES)
+@pytest.fixture(params=SERVERS)
 def s3_server(request: pytest.FixtureRequest) -> rig_s3.Store:
     """Each S3 server of the rig; a module that needs one only says which by a fixture of its own."""
     return ready(request.param)
@@ -121,7 +162,7 @@ def place(server: str, folder: Path) -> Iterator[Place]:
         yield Place(store, location, credentials)
 
 
-@pytest.fixture(params=["memory", DIRECTORY, *rig_s3.CHOICES])
+@pytest.fixture(params=["memory", DIRECTORY, *SERVERS])
 def store(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[ObjectStore]:
     if request.param == "memory":
         yield MemoryStore()

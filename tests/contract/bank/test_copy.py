@@ -15,17 +15,20 @@ from cinderbank.facts import BackupId, JobFailed, JobRunning, TransferFacts, Tra
 from cinderbank.jobs.job import TRANSFER, JobAccess
 from cinderbank.jobs.processes import JobProcesses
 from cinderbank.ports.jobs import CopyTransfer
-from tests.contract.bank.conftest import DIRECTORY, Place, place
+from tests.contract.bank.conftest import DIRECTORY, MAIN_SERVER, Place, place
 from tests.fakes.backups import BACKUP, CHUNK, OTHER_BACKUP, SITE, back_up, bank_on, sample
 from tests.fakes.copies import read_all
-from tests.rig.s3_servers import MINIO, SEAWEEDFS
+from tests.rig.s3_servers import SEAWEEDFS
 
 CONTENT = sample("tzrsztzz" * 5, tail=1000)
 CHANGED = CONTENT[:CHUNK] + b"changed".ljust(CHUNK, b"!") + CONTENT[2 * CHUNK :]
 KEK = KeyEncryptionKey(os.urandom(32))
 
 
-@pytest.fixture(params=[(MINIO, MINIO), (MINIO, SEAWEEDFS), (MINIO, DIRECTORY), (DIRECTORY, MINIO)], ids="-".join)
+@pytest.fixture(
+    params=[(MAIN_SERVER, MAIN_SERVER), (MAIN_SERVER, SEAWEEDFS), (MAIN_SERVER, DIRECTORY), (DIRECTORY, MAIN_SERVER)],
+    ids="-".join,
+)
 def ends(request: pytest.FixtureRequest) -> tuple[str, str]:
     """On the same server, on another kind of server, into a directory, and out of one."""
     return request.param

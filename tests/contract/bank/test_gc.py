@@ -20,9 +20,8 @@ from cinderbank.facts import JobFailed
 from cinderbank.jobs.job import COLLECTION, JobAccess
 from cinderbank.jobs.processes import JobProcesses
 from cinderbank.ports.jobs import CollectionEnded, CollectionFacts, CollectionRequest
-from tests.contract.bank.conftest import DIRECTORY, Place, place
+from tests.contract.bank.conftest import DIRECTORY, SERVERS, Place, place
 from tests.fakes.backups import BACKUP, OTHER_BACKUP, SITE, VOLUME, back_up, bank_on, sample
-from tests.rig.s3 import CHOICES
 
 CONTENT = sample("trtz", tail=100)
 NOW_OR_NEVER = timedelta(seconds=-60)
@@ -66,7 +65,7 @@ def test_a_collection_frees_what_no_backup_needs(store: ObjectStore) -> None:
     assert not [row for row in store.list_keys("") if "/chunks/" in row.key]
 
 
-@pytest.fixture(params=[*CHOICES, DIRECTORY])
+@pytest.fixture(params=[*SERVERS, DIRECTORY])
 def there(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Place]:
     yield from place(request.param, tmp_path)
 

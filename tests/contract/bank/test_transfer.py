@@ -17,18 +17,17 @@ from cinderbank.facts import ImageId, JobFailed, JobRunning, TransferFacts, Tran
 from cinderbank.jobs.job import TRANSFER, JobAccess, JobCloud
 from cinderbank.jobs.processes import JobProcesses
 from cinderbank.ports.jobs import RestoreTransfer, Transfer
-from tests.contract.bank.conftest import DIRECTORY, RIG_ENV, Place, place, rig_environment
+from tests.contract.bank.conftest import DIRECTORY, MAIN_SERVER, RIG_ENV, Place, place, rig_environment
 from tests.contract.openstack.site import connected
 from tests.fakes.backups import BACKUP, SITE, VOLUME, backup_transfer, content_hash_of
 from tests.fakes.disk_images import qcow2_with, vdi_with
-from tests.rig.s3_servers import MINIO
 
 MIB = 1 << 20
 CONTENT = bytes(5 * MIB) + os.urandom(6 * MIB) + b"text " * MIB + bytes(9 * MIB) + b"end".ljust(512)
 CLOUD = "a"
 
 
-@pytest.fixture(params=[MINIO, DIRECTORY])
+@pytest.fixture(params=[MAIN_SERVER, DIRECTORY])
 def there(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Place]:
     """One S3 server is enough here: what differs between them is below the bank."""
     yield from place(request.param, tmp_path)
