@@ -58,13 +58,13 @@ def roll_back(life):
     is_newest = run is runs[0] and not life.team.are_behind_empty_ones(run)
     words = *life.rng.choice((BY_LABEL, BY_NAME)), "--replace", *([] if is_newest else [_just_after(run)])
     if life.rng.random() < 0.3:
-        _fail_to_roll_back(life, life.rng.choice(run), words)
+        fail_to_roll_back(life, life.rng.choice(run), words)
     _swap(life, run, *words)
     life.promises.seen["rolled back"] += 1
     return True
 
 
-def _fail_to_roll_back(life, backup, words):
+def fail_to_roll_back(life, backup, words):
     def state():
         claims = [life.kube.get(claim_path("team", name))["metadata"] for name in CLAIMS]
         volumes = [each["spec"] for each in life.kube.stored(persistent_volume_path())]
@@ -134,7 +134,7 @@ def rebuild_with_reserved_volumes(life):
     assert done.code == 0, f"rebuild: {done.text}"
     for name in (raw["metadata"]["name"] for raw in json.loads(done.out)["items"]):
         if name.startswith("copy-"):  # the bank has its backups, but Git has no such claim
-            assert life.site.command("cancel", f"restore/{name}").code == 0
+            life.succeeds("cancel", f"restore/{name}")
     life.site.run(life.rng.choice((1, 20 * MINUTE)))
     life.team.sync(fills=life.rng.random() < 0.3)
     return _come_back(life, wanted)

@@ -15,8 +15,9 @@ from cinderbank.ports.jobs import BackupTransfer
 from tests.fakes.cinder import FakeCinder
 from tests.life.claim_events import CLAIM_ACTS
 from tests.life.clock import HOUR, MINUTE
+from tests.life.expiry import EXPIRY
 from tests.life.other_site import fail_over_and_back
-from tests.life.promises import EXPIRY, asking_for
+from tests.life.promises import asking_for
 from tests.life.recovery_site import fail_over_to_a_standby
 from tests.life.second_cluster import SecondCluster
 from tests.life.team import DISKS, PODS, SITE
@@ -27,11 +28,10 @@ from tests.life.team import DISKS, PODS, SITE
 def back_up_by_command(life):
     disk = life.any_disk()
     known_as = f"--claim={disk.name}" if disk.app == "db" else disk.name
-    done = life.site.command("backup", life.rng.choice((known_as, disk.volume.id)))
-    assert done.code == 0, done.text
+    done = life.succeeds("backup", life.rng.choice((known_as, disk.volume.id)))
     if life.rng.random() < 0.2:
         life.site.run(life.rng.uniform(0, 6))
-        assert life.site.command("cancel", done.out.strip()).code == 0
+        life.succeeds("cancel", done.out.strip())
 
 
 def trigger_a_run(life):
@@ -151,7 +151,10 @@ def delete_a_backup_in_the_bank(life):
 def delete_a_volume_backup(life):
     """With the default deletionPolicy, so its data stays."""
     if found := life.site.all("VolumeBackup"):
-        life.kube.remove(object_path("VolumeBackup", "team", life.rng.choice(found)["metadata"]["name"]))
+        metadata = life.rng.choice(found)["metadata"]
+        life.kube.remove(object_path("VolumeBackup", "team", metadata["name"]))
+        if app := metadata.get("labels", {}).get("cinderbank.io/policy"):
+            life.promises.expiry.restart(app)  # it may be the policy's only record of a volume, until it is adopted
     return bool(found)
 
 
@@ -197,7 +200,7 @@ def change_the_quota(life):
     name = life.rng.choice(("gigabytes", "volumes", "snapshots"))
     room = {"gigabytes": sizes[-2] + 2 * sizes[-1], "volumes": 1, "snapshots": 2}[name]
     limit = FakeCinder(life.cloud).quota.used().get(name, 0) + room
-    life.cloud.quotas[""] = {name + life.rng.choice(("", "_ssd")): limit}
+    life.cloud.quotas[""] = life.team.tight_quota = {name + life.rng.choice(("", "_ssd")): limit}
     return True
 
 
@@ -253,6 +256,7 @@ def the_cluster_is_copied(life):
     for raw in life.rng.sample(found := copy.all("VolumeBackup"), min(2, len(found))):
         copy.delete_with_data(raw["metadata"]["name"])
     life.promises.copies.append(copy)
+    life.team.has_had_a_copy = True
     yield
     life.site.beside.clear()
     life.team.other_cluster_until = life.site.clock.now()

@@ -29,10 +29,10 @@ class Life(logging.Handler):
         # With their own numbers, so that a change of the operator seldom changes the events of a seed.
         self.site = Site(clock, random.Random(f"ids {seed}"), folder)
         self.team = Team(self.site, random.Random(f"team {seed}"))
-        self.promises = Promises(self.team)
+        self.troubles = {}
+        self.promises = Promises(self.team, self.troubles)
         self.site.invariants = RestoreInvariants(self.team, self.promises.seen)
         self.kube, self.cloud = self.site.kube, self.site.cloud
-        self.troubles = {}
         self.decks = {ACTS: [], TROUBLES: []}
         self.drawn = set()
         self.disaster_rng = random.Random(f"disasters {seed}")
@@ -44,6 +44,11 @@ class Life(logging.Handler):
 
     def any_disk(self):
         return self.rng.choice([*self.team.disks.values()])
+
+    def succeeds(self, *words):
+        done = self.site.command(*words)
+        assert done.code == 0, f"command: {done.text}"
+        return done
 
     def is_calm(self):
         return not self.troubles and not self.promises.unfinished()
@@ -71,23 +76,29 @@ class Life(logging.Handler):
         while self.days_lived() < days:
             self._some_days(days, acts=3)
             if not self.promises.copies:  # also a short life has a second cluster
-                self._begin(the_cluster_is_copied)
+                self.begin(the_cluster_is_copied)
                 self.check("the cluster is copied")
             for _ in range(self.rng.choice((1, 1, 2))):
-                self._draw(TROUBLES, self._begin)
+                self._draw(TROUBLES, self.begin)
             self._some_days(days, acts=1)
-            self._tell("all troubles end")
-            while self.troubles:
-                next(self.troubles.popitem()[1], None)
-            self.day(acts=0)
-            self.promises.all_is_well()
-            self.team.forget_other_clusters()
+            self.recover()
             while self.next_disaster_day < min(self.days_lived(), days):
                 self.next_disaster_day += DAYS_PER_DISASTER
                 self.team.reset_quota()
                 self.play(0, [next(self.disasters).__name__])
         if days >= LONG_DAYS:
             self.play(0, [name for name in REQUIRED_ACTS if name not in self.drawn])
+
+    def end_troubles(self):
+        self._tell("all troubles end")
+        while self.troubles:
+            next(self.troubles.popitem()[1], None)
+
+    def recover(self):
+        self.end_troubles()
+        self.day(acts=0)
+        self.promises.all_is_well()
+        self.team.forget_other_clusters()
 
     def _some_days(self, last, acts):
         for _ in range(self.rng.randint(1, 3)):
@@ -115,7 +126,7 @@ class Life(logging.Handler):
         self.drawn.add(event.__name__)
         self.check(event.__name__.replace("_", " "))
 
-    def _begin(self, trouble):
+    def begin(self, trouble):
         return trouble not in self.troubles and next(self.troubles.setdefault(trouble, trouble(self)))
 
     def check(self, event):

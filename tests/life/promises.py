@@ -1,18 +1,22 @@
-"""What must hold after every event. The message of a broken promise begins with its name."""
+"""What must hold after every event. The message of a broken promise begins with its name.
+
+Only the simulation's own records may excuse the product from an invariant. A status that claims health adds obligations,
+and `all_is_well` requires that status.
+"""
 
 import json
 import re
 from collections import Counter
-from contextlib import suppress
 from datetime import datetime, timedelta
 
 from cinderbank.bank.bank import StoredBank
 from cinderbank.client.cluster import condition, title
 from cinderbank.errors import InvalidSpec, Unavailable
 from cinderbank.facts import BackupSelector
-from cinderbank.kube.paths import claim_path, collection_path, object_path, persistent_volume_path
+from cinderbank.kube.paths import claim_path, object_path, persistent_volume_path, secret_path
 from tests.life.clock import HOUR
 from tests.life.cluster import CLAIM_PROTECTION
+from tests.life.expiry import Expiry
 from tests.life.jobs import read
 from tests.life.site import RUNS
 from tests.life.team import ANNOTATIONS, CLAIMS, DISKS, LABELS, MAX_RUNS_BACK, PODS, SITE
@@ -21,10 +25,8 @@ RPO = timedelta(hours=26)
 LONGEST_UNNAMED = timedelta(seconds=30)
 LONGEST_UNSTALLED = timedelta(hours=2)
 LONGEST_TEMPORARY = timedelta(hours=25)
-LONGEST_EXPIRED = timedelta(days=2)
 LONGEST_HANDOVER = timedelta(hours=30)
 """A day of silence, and the polls that are thinned out at night."""
-EXPIRY = {"12h": timedelta(hours=12), "3d": timedelta(days=3)}
 MOST_TICKS = 1000
 BEHIND_OTHERS = {"NoTransferSlot", "WaitingForQuota", "WaitingForSet"}
 
@@ -41,10 +43,11 @@ def asking_for(app):
 
 
 class Promises:
-    def __init__(self, team):
-        self.team, self.site = team, team.site
+    def __init__(self, team, troubles):
+        self.team, self.site, self.troubles = team, team.site, troubles
+        self.expiry = Expiry(team)
         self.seen = Counter()
-        """How often each promise applied. One that never applies proves nothing."""
+        """How often each situation occurred."""
         self.kept = {}
         self.copies = []
         """Of the cluster."""
@@ -55,6 +58,8 @@ class Promises:
 
     def check(self):
         self._a_copy_deletes_only_its_own()
+        self._only_a_copy_counts_as_a_concurrent_writer()
+        self.expiry.observe(is_disturbed=bool(self.troubles))
         self._needed_backups_are_kept()
         self._backups_agree_with_the_bank()
         self._waits_have_a_cause()
@@ -76,15 +81,26 @@ class Promises:
 
     def _a_copy_deletes_only_its_own(self):
         ours = {each.id for disk in self.team.disks.values() for each in disk.backups}
-        for copy in self.copies:
+        for copy in self.copies if ours else ():
             self.seen["cluster copied"] += 1
             assert not copy.deleted & ours, f"owner: a copy of the cluster has deleted {copy.deleted & ours}"
 
+    def _bank(self):
+        return self.site.kube.objects[object_path("BackupBank", "team", "main")]
+
+    def _is_store_down(self):
+        return "store" in self.site.faults.lasting
+
+    def _only_a_copy_counts_as_a_concurrent_writer(self):
+        if not self.team.has_had_a_copy:
+            status = self._bank()["status"]
+            assert "concurrentWriters" not in status, f"owner: no cluster has run beside this one. {status}"
+
     def _may_have_another_owner(self):
         """True while earlier backups are left to another cluster, which has only just stopped or has run beside this one."""
-        until, bank = self.team.other_cluster_until, self.site.kube.objects[object_path("BackupBank", "team", "main")]
+        until = self.team.other_cluster_until
         is_recent = until is not None and self.site.clock.now() - until < LONGEST_HANDOVER
-        return is_recent or "concurrentWriters" in bank["status"]
+        return is_recent or self.team.has_had_a_copy
 
     def _is_lost(self, app):
         """True from a rebuild with empty volumes until the restored ones have backups."""
@@ -203,20 +219,6 @@ class Promises:
             counted = policy["status"].get("earlierBackups", {}).get("count", 0)
             assert counted >= len(left), f"memory: {app} counts {counted} of {left}"
 
-    def _backups_of_gone_volumes_expire(self, app):
-        policy, now = self.team.policy(app), self.site.clock.now()
-        rules, listed = policy["spec"]["retention"], policy["status"].get("goneVolumes", ())
-        if self._may_have_another_owner():
-            return
-        for volume_id, since in ((each["volumeID"], datetime.fromisoformat(each["sinceTime"])) for each in listed):
-            self.seen["gone"] += 1
-            assert volume_id not in self.site.cloud.volumes, f"expiry: volume {volume_id} is not gone"
-            if rules["adopt"] == "Prune" and now - since > EXPIRY[rules["expireGoneAfter"]] + LONGEST_EXPIRED:
-                labels = f"cinderbank.io/policy={app},cinderbank.io/volume-id={volume_id}"
-                found = self.site.kube.list_all(collection_path("VolumeBackup", "team"), labels)
-                left = [title(raw) for raw in found if is_true(raw, "Ready") and not raw["spec"].get("hold")]
-                assert not left, f"expiry: {left} of a volume that is gone since {since}. {policy['status']}"
-
     def _a_missing_key_stops_a_restore(self):
         for app in DISKS:
             if any(each.is_encrypted for each in self.newest(app)):
@@ -226,14 +228,17 @@ class Promises:
         # That BackupBank refuses all work. A command with a bank file has no such guard, and searches the bank.
         without_key = StoredBank(self.site.stores["cinderbank"], "shell", read_only=True)
         for each in self.newest("nightly"):
-            with suppress(InvalidSpec, Unavailable):  # either stops the restore
+            try:
                 found = without_key.select(BackupSelector(volume_name=each.disk.name))
-                assert not each.is_encrypted, f"older in silence: {each.id} needs a key, and the search gives {found}"
+            except (InvalidSpec, Unavailable) as error:
+                found = error
+            if each.is_encrypted:
+                is_stopped = isinstance(found, Unavailable if self._is_store_down() else InvalidSpec)
+                assert is_stopped, f"older in silence: {each.id} needs a key, and the search gives {found!r}"
 
     def _copies_are_whole(self):
-        bank = self.site.kube.objects[object_path("BackupBank", "team", "main")]
         app = self.team.rng.choice([*DISKS])
-        if is_true(bank, "Ready", "Copied") and self.is_green(app):
+        if is_true(self._bank(), "Ready", "Copied") and self.is_green(app):
             for each in self.newest(app):
                 if self.site.clock.now() - each.at > timedelta(minutes=15):
                     self.seen["copied"] += 1
@@ -252,7 +257,8 @@ class Promises:
             assert name in self.kept and self.kept[name] >= at, f"retention: the newest {name}, of {at}, is deleted"
 
     def _backups_agree_with_the_bank(self):
-        if not is_true(self.site.kube.objects[object_path("BackupBank", "team", "main")], "Ready"):
+        is_unreadable = self._is_store_down() or secret_path("team", "bank") not in self.site.kube.objects
+        if is_unreadable and not is_true(self._bank(), "Ready"):
             return
         disks = self.team.disks.values()
         lost = {each.id for disk in disks for each in {*disk.backups} - {*self.team.whole(disk)}}
@@ -279,6 +285,7 @@ class Promises:
     def _waits_have_a_cause(self):
         now, waiting = self.site.clock.now(), [raw for raw in self.unfinished() if not is_true(raw, "Ready")]
         is_anyone_ahead = any(condition(raw, "Ready").get("reason") not in BEHIND_OTHERS for raw in self.unfinished())
+        is_anyone_ahead &= bool(self.troubles or self.temporaries() or self.site.jobs["transfer"].running)
         for raw in waiting:
             created = datetime.fromisoformat(raw["metadata"]["creationTimestamp"])
             ready, waited = condition(raw, "Ready"), now - self.waits.get(raw["metadata"]["uid"], (None, created))[1]
@@ -303,7 +310,9 @@ class Promises:
                 assert now - each.created_at <= LONGEST_TEMPORARY, f"temporary: {each}"
 
     def _quota_is_not_raced_for(self):
-        assert not self.site.cloud.over_quota, f"quota: Cinder refused {self.site.cloud.over_quota[:3]}"
+        refused = self.site.cloud.over_quota
+        if refused or self.team.backups_with_tight_quota:
+            assert not refused, f"quota: Cinder refused {refused[:3]}"
 
     def _freezes_are_short(self):
         freezes = self.site.containers.freezes
@@ -311,15 +320,18 @@ class Promises:
         for (pod, token), each in freezes.items():
             if each.since < each.until < self.site.clock.now():
                 assert each.problem != "expired", f"freeze: the operator did not thaw {pod}: {each}"
-                assert (PODS[-1], token) in freezes or hook["onError"] == "Continue", f"freeze: in vain: {each}"
+                if hook["onError"] != "Continue":
+                    assert (PODS[-1], token) in freezes, f"freeze: in vain: {each}"
 
     def all_is_well(self):
         """After a night without trouble. Otherwise a status that is never green would keep every promise."""
         self.seen["well"] += 1
+        assert is_true(self._bank(), "Ready", "Copied"), f"recovery: the bank says {self._bank()['status']}"
         for app in DISKS:
             assert self.is_green(app), f"recovery: {app} says {self.team.policy(app)['status']['conditions']}"
             self._earlier_backups_are_known(app)
-            self._backups_of_gone_volumes_expire(app)
+            if not self._may_have_another_owner():
+                self.expiry.check_deadlines(app, self.can_clean_since)
             for disk in self.team.of(app):
                 newest = self.team.whole(disk)[0]
                 is_protected = (newest.volume_id, newest.content) == (disk.volume.id, disk.volume.content)

@@ -96,6 +96,9 @@ class Team:
         self.policies = {}
         self.other_cluster_until = None
         """When another cluster has last worked under the site's name."""
+        self.has_had_a_copy = False
+        """True from the start of a copy of the cluster until the team declares it gone."""
+        self.tight_quota, self.backups_with_tight_quota = None, 0
         site.on_backup = self._note
         site.plane.on_provision = lambda volume: self.owners.setdefault(volume.id)
         self.disks = {name: Disk(name, app, None, rng.choice((1, 1, 2))) for app in DISKS for name in DISKS[app]}
@@ -241,6 +244,7 @@ class Team:
     def _note(self, transfer, is_encrypted):
         disk = self._owner_of(transfer.source.id)
         self.backed_up.add(transfer.source.id)
+        self.backups_with_tight_quota += self.cloud.quotas.get("") == self.tight_quota
         if disk is None and any(each.volume and each.volume.id == transfer.source.id for each in self.of("db")):
             self.empty_until = self.site.clock.now()
         if disk is None or any(each.id == transfer.backup_id for each in disk.backups):
@@ -251,7 +255,8 @@ class Team:
         is_frozen = transfer.tags.get("cinderbank.io/consistent") == "true"
         # After a rebuild, a run may come before the second Pod has its volume.
         running = {pod for pod in self.site.plane.mounted if self.site.plane.started_at[pod] <= at}
-        assert not is_frozen or (frozen and frozen >= running), f"consistent: only {frozen} were frozen at {at}"
+        if is_frozen:
+            assert frozen and frozen >= running, f"consistent: only {frozen} were frozen at {at}"
         about = transfer.source.id, at, snapshot.content, run, is_frozen, is_encrypted
         size = sum(each.was_selected(created_at) for each in self.of(disk.app))
         policy = self.kube.get(object_path("VolumeBackupPolicy", "team", disk.app))
@@ -280,6 +285,7 @@ class Team:
 
     def forget_other_clusters(self):
         """As docs/ownership.md says for one that is gone for good."""
+        self.has_had_a_copy = False
         raw = self.kube.objects[path := object_path("BackupBank", "team", "main")]
         if "concurrentWriters" in raw["status"]:
             self.kube.remove(path)

@@ -1,0 +1,55 @@
+"""A short life with a fixed order of events, which applies every invariant. A new invariant may need a new event here."""
+
+from cinderbank.kube.paths import object_path
+from tests.life import claim_events, events
+from tests.life.clock import HOUR
+from tests.life.disasters import DISASTERS
+from tests.life.other_site import protect
+from tests.life.team import DISKS, MAX_RUNS_BACK
+
+
+def tour(life):
+    [hook] = life.team.policy("db")["spec"]["template"]["spec"]["hooks"]
+    _change_policy(life, "db", template={"spec": {"hooks": [hook | {"onError": "Fail"}]}})
+    _change_policy(life, "web", retention={"adopt": "Prune", "expireGoneAfter": "12h", "includeReplaced": None})
+    events.change_the_quota(life)
+    life.day(acts=0)
+    life.team.reset_quota()
+    _replace_volumes(life)
+    _lose_the_cluster(life)
+    _have_troubles(life)
+    life.play(0, ["fail_over_and_back", "fail_over_to_a_standby", *(each.__name__ for each in DISASTERS)])
+    life.play(0, ["damage_a_backup_and_check", "rebuild_with_reserved_volumes"])
+    life.play(0, ["rebuild_with_claims_that_name_the_policy"])
+
+
+def _change_policy(life, app, **spec):
+    life.kube.merge_patch(object_path("VolumeBackupPolicy", "team", app), {"spec": spec})
+
+
+def _replace_volumes(life):
+    for _ in range(MAX_RUNS_BACK + 1):
+        life.succeeds("backup", f"--pvc={DISKS['db'][0]}", "--wait")
+    life.check("one PVC gets manual backups")
+    claim_events.fail_to_roll_back(life, protect(life)[0], (*claim_events.BY_LABEL, "--replace"))
+    life.play(0, ["undo_a_rollback", "restore_the_server"])
+
+
+def _lose_the_cluster(life):
+    """The four nights of this event are also enough for the backups of the server's deleted volumes to expire."""
+    life.play(0, ["rebuild_with_empty_volumes"])
+    life.promises.all_is_well()
+
+
+def _have_troubles(life):
+    life.play(0, ["change_the_key"])
+    life.begin(events.the_cluster_is_copied)
+    life.begin(events.no_pod_starts)
+    _change_policy(life, "nightly", trigger="no Pod starts")
+    life.site.run(2 * HOUR, may_doze=True)
+    life.check("the cluster is copied, and no Pod starts")
+    life.end_troubles()
+    life.site.run(HOUR, may_doze=True)
+    life.check("the backups complete")
+    life.play(0, ["give_the_other_site_the_key"])
+    life.team.forget_other_clusters()
