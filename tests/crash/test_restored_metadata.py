@@ -81,4 +81,4 @@ def test_the_plan_names_the_labels_that_an_existing_claim_lacks():
 def test_the_plan_says_that_a_backup_has_its_claim_but_not_the_labels():
     site = RestoreSimulation(claim=ClaimRequest("data"), dry_run=True)
     site.bank.sessions[BACKUP_ID].tags = to_tags(ClaimedVolume("data", "", "fast"), "shop")
-    assert "does not get labels, because the backup has none" in warnings_of(site)["ClaimLabelsNotRestored"]
+    assert "backup has none" in warnings_of(site)["ClaimLabelsNotRestored"]

@@ -6,6 +6,7 @@ import hashlib
 import json
 import os
 import random
+import re
 import socket
 import subprocess
 import sys
@@ -82,7 +83,7 @@ def test_one_client_too_many_is_refused_with_the_reason(folder, caplog):
             client.connect(str(folder / "s"))
             greetings.append(client.recv(8, socket.MSG_WAITALL))
     assert greetings == [b"NBDMAGIC"] * MOST_CLIENTS + [b""]
-    assert "use fewer connections" in caplog.text
+    assert re.search(rf"WARNING.* {MOST_CLIENTS} .*connections", caplog.text)
 
 
 @contextmanager

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
@@ -180,24 +181,21 @@ def test_fields_of_a_newer_release_are_dropped() -> None:
     [
         (None, "spec.source: Field required"),
         ([], "spec is []"),
-        (backup(source={}), "spec.source: set exactly one of volumeID, volumeName"),
-        (
-            backup(source={"volumeID": VOLUME, "volumeName": "db"}),
-            "spec.source: set exactly one of volumeID, volumeName",
-        ),
+        (backup(source={}), "spec.source: … one of … volumeID … volumeName"),
+        (backup(source={"volumeID": VOLUME, "volumeName": "db"}), "spec.source: … one of … volumeID … volumeName"),
         (
             backup(source={"volumeName": "db", "persistentVolumeClaim": {"name": "data"}}),
-            "spec.source: set exactly one of volumeID, volumeName, persistentVolumeClaim and snapshotID",
+            "spec.source: … one of … volumeID … volumeName … persistentVolumeClaim … snapshotID",
         ),
         (backup(source={"persistentVolumeClaim": {"name": "a/b"}}), "spec.source.persistentVolumeClaim.name is 'a/b'"),
-        (backup(source={"volumeID": "db"}), "spec.source.volumeID is 'db': must be a volume's UUID"),
+        (backup(source={"volumeID": "db"}), "spec.source.volumeID … 'db' … volume … UUID"),
         (backup(source={"volumeID": VOLUME + "\n"}), "spec.source.volumeID is"),
-        (backup(source={"snapshotID": "before"}), "spec.source.snapshotID is 'before': must be a snapshot's UUID"),
+        (backup(source={"snapshotID": "before"}), "spec.source.snapshotID … 'before' … snapshot … UUID"),
         (backup(source={"volumeID": VOLUME, "snapshotID": VOLUME}), "set exactly one of"),
         (backup(bankRef={"name": "../main"}), "spec.bankRef.name is '../main': must be the name"),
         (backup(bankRef={"name": "x" * 300}), "..."),
-        (backup(timeouts={"clone": "5"}), "spec.timeouts.clone is '5': must be a duration from 1s"),
-        (backup(timeouts={"clone": "0s"}), "spec.timeouts.clone is '0s': must be a duration from"),
+        (backup(timeouts={"clone": "5"}), "spec.timeouts.clone … '5' … duration … 1s"),
+        (backup(timeouts={"clone": "0s"}), "spec.timeouts.clone … '0s' … duration … 1s"),
         (backup(retryLimit=-1), "spec.retryLimit is -1: Input should be greater"),
         (backup(cancel="perhaps"), "spec.cancel is 'perhaps'"),
         (backup(deletionPolicy="Drop"), "spec.deletionPolicy is 'Drop'"),
@@ -210,7 +208,7 @@ def test_fields_of_a_newer_release_are_dropped() -> None:
 def test_a_bad_backup_is_told_by_field_value_and_way_out(raw: object, says: str) -> None:
     with pytest.raises(InvalidSpec) as refused:
         VolumeBackupSpec.read(raw, "spec").to_request("x")
-    assert says in refused.value.message
+    assert re.search(".*".join(map(re.escape, says.split(" … "))), refused.value.message)
     assert len(refused.value.message) < 300
 
 

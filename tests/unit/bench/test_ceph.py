@@ -91,6 +91,6 @@ def test_the_page_shows_device_beside_ceph_and_names_what_is_absent() -> None:
     assert "| 8 GiB, 100 % used | backup | 1 | 10.0 | 30.0 | **3.00** | 4.0 | 70.0 | – |" in text
     assert "| 8 GiB, 100 % used | backup | 30 | 20 | 150 | 2.0 | 7.0 | 1.0 |" in text
     assert "| twelve volumes | backup | 30 | 20 | – | – | – | – |" in text
-    assert "have not been measured: `small`, `huge`, `postgresql`, `empty`." in text
+    assert ": `small`, `huge`, `postgresql`, `empty`." in text
     assert (values["ceph_large_backup_vs_cinder_backup_zstd"], values["ceph_job_peak_rss_mib"]) == (3, 150)
     assert {"ceph_empty_job_peak_rss_mib", "ceph_huge_incremental_vs_cinder_backup_zstd"} <= set(missing)

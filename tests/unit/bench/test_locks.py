@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 
 from cinderbank.stores.s3.signed_http import S3Location
@@ -49,4 +51,4 @@ def test_a_get_of_a_retention_counts_as_a_retention_request(gets: int) -> None:
         "lock_night_requests_times_without": 3 + gets,
         "lock_requests_vs_extending_each_night": round(4 / (2 + gets), 3),
     }
-    assert f"in one generation is **{1 + gets}**." in report.markdown(results)
+    assert re.search(rf"generation[^.|]*\*\*{1 + gets}\*\*", report.markdown(results))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+import re
 from dataclasses import replace
 from pathlib import Path
 
@@ -65,7 +66,7 @@ def test_the_means_of_the_nights_after_the_first_are_compared() -> None:
     assert "| PostgreSQL, light | 9.0 | 10.0 | 15.0 | **1.50** | 80.0 | **8.00** |" in text
     assert "| PostgreSQL, light | 100 | 120 | 150 | 120 | 1,200 |" in text
     assert "| system disk |" not in text
-    assert "trimming saves 90 % of each incremental backup" in text
+    assert re.search(r"trim[^.|]* 90 %", text)
 
 
 def test_nights_that_were_not_restored_have_no_ratio() -> None:

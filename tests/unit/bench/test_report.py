@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from dataclasses import replace
 from pathlib import Path
 
@@ -168,7 +169,7 @@ def test_the_other_team_is_compared_with_itself_alone() -> None:
         for each in seconds
     ]
     text = report.markdown({"backups": part("backups", *rows)})
-    assert "a backup takes 1.5 times as long." in text
+    assert " 1.5 times" in text
 
 
 def test_the_report(tmp_path: Path) -> None:
@@ -214,7 +215,8 @@ def test_the_report(tmp_path: Path) -> None:
 
 def test_a_report_of_one_part_says_what_it_lacks(tmp_path: Path) -> None:
     report.write(tmp_path, {"memory": MEMORY})
-    assert (tmp_path / "benchmarks.md").read_text().count("This part has not been run") == len(PARTS) - 1
+    text = (tmp_path / "benchmarks.md").read_text()
+    assert sorted(re.findall(r"\bnot\b.*`make bench PARTS=(\w+)`", text)) == sorted(set(PARTS) - {"memory"})
 
 
 @pytest.mark.parametrize("name", PARTS)

@@ -61,7 +61,7 @@ def test_the_backup_is_chosen_as_for_a_restore(files, made):
         (["uploads"], other),
     ):
         assert f"Backup {backup_id} of" in files("ls", *words)
-    assert "there is no backup of claim/none" in files("ls", "--claim", "none")
+    assert re.search(r"BackupNotFound.* (claim|pvc)/none", files("ls", "--claim", "none"))
     said = files("ls", "none", "--as-of", "1h")
     assert "none: no backup matches" in said and not re.search("spec|VolumeRestore|asOf|selector", said)
     made("pvc-2", "blog/data")
@@ -90,7 +90,7 @@ done
     [
         (HANGS, ":", "FileSystemUnknown"),  # it has started, and shows no disk
         ("echo KVM: entry failed >&2; exit 1", ":", "FileSystemUnknown"),
-        (HANGS, HANGS, "libguestfs cannot start: the virtual machine did not answer within"),
+        (HANGS, HANGS, "machine did not answer"),
     ],
     ids=["hangs", "crashes", "hangs twice"],
 )

@@ -1,6 +1,7 @@
 """`get`, `describe` and `delete` say until when a backup is locked, and treat a BackupBank with `at` as ReadOnly."""
 
 import json
+import re
 import shlex
 
 import pytest
@@ -92,12 +93,16 @@ def test_banks_show_their_lock_and_their_time(shop):
         assert "ReadOnly" in said and EARLIER in said and "ReadWrite" not in said and "Compliance" not in said
 
 
+def billed_until(time):
+    return f"locked[^.]*billed[^.]*{re.escape(shown(time))}"
+
+
 @pytest.mark.parametrize("kind", ["backup", "point"])
 @pytest.mark.parametrize("until", [LATER, EARLIER, None], ids=["locked", "ended", "never"])
 def test_a_deletion_says_what_a_lock_keeps(shop, kind, until):
     getattr(shop, kind)(until)
     said = shop.run(f"delete {ID} --dry-run")
-    assert (f"stays in the bucket, and is billed, until {shown(LATER)}" in said) == (until == LATER)
+    assert bool(re.search(billed_until(LATER), said)) == (until == LATER)
     assert ("`--bucket-time`" in said) == ("permanently" not in said) == (until == LATER)
 
 
@@ -108,9 +113,8 @@ def test_a_deletion_names_the_locks_of_copies(shop):
     copy = {"bank": "near", "phase": "Completed", "lockedUntil": LATER}
     shop.backup(spec={"copies": [{"bankRef": {"name": "near"}}]}, status={"copies": [copy]})
     said = shop.run("delete backup/db --dry-run")
-    stays = "is locked: its data stays in the bucket, and is billed, until"
-    assert f"The copy in bank/near {stays} {shown(LATER)}" in said
-    assert f"is deleted after 7 days. That copy {stays} {shown(MUCH_LATER)}" in said
+    assert re.search(f"bank/near[^.]*{billed_until(LATER)}", said)
+    assert re.search(f"bank/far.*deleted.* 7 days.*{billed_until(MUCH_LATER)}", said)
     assert f"{shown(LATER)} in bank/near" in shop.run("describe backup/db")
     shop.bank("far", at=EARLIER)
     assert "A copy in bank/far stays" in shop.run("delete backup/db --dry-run")

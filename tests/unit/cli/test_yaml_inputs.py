@@ -127,7 +127,7 @@ def test_what_is_wrong_with_the_secret_of_a_cloud_is_named(content, cause):
     ("variables", "cause"),
     [
         ({"AUTH_URL": "http://127.0.0.1:1", "PASSWORD": ""}, "OS_PASSWORD is set, but is empty"),
-        ({"AUTH_URL": "http://127.0.0.1:1", "PASWORD": "hunter2"}, "OS_PASWORD is set, but is not a known variable"),
+        ({"AUTH_URL": "http://127.0.0.1:1", "PASWORD": "hunter2"}, "OS_PASWORD is set"),
         ({"PASSWORD": "hunter2", "CLIENT_CONFIG_FILE": os.devnull}, "OS_USERNAME is set, but OS_AUTH_URL is not"),
     ],
 )

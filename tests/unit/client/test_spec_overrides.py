@@ -23,5 +23,5 @@ def test_a_source_replaces_the_other() -> None:
 
 
 def test_an_unknown_field_is_refused() -> None:
-    with pytest.raises(InvalidSpec, match=r"spec.target has no field 'type'; it has: .*volumeType"):
+    with pytest.raises(InvalidSpec, match=r"spec.target .*'type'.*volumeType"):
         with_fields("VolumeRestore", {}, [("target.type", "ssd")])

@@ -87,7 +87,7 @@ def test_a_period_begins_with_its_day_and_its_dates_are_in_utc(given, utc):
 
 
 def test_an_abbreviation_of_another_zone_is_not_guessed():
-    with pytest.raises(InvalidSpec, match="'CST' is not the time zone of this machine"):
+    with pytest.raises(InvalidSpec, match=r"'CST'.*this machine.*offset"):
         past_time("yesterday 18:00 CST", NOW, PARIS)
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import copy
 import json
+import re
 import threading
 from base64 import b64decode
 from contextlib import closing
@@ -94,7 +95,7 @@ def test_a_job_runs_on_if_its_secret_cannot_be_changed(cluster, runner, caplog, 
     assert all(isinstance(runner.observe(KEY, access(NEW)), JobRunning) for _ in range(2))
     cluster.failing.clear()
     runner.observe(KEY, access(NEW))
-    assert (key_in_secret(cluster), caplog.text.count("patch Secrets")) == (key, warnings)
+    assert (key_in_secret(cluster), len(re.findall(r"WARNING.*\bpatch\b.*Secret", caplog.text))) == (key, warnings)
 
 
 @pytest.mark.parametrize("keys", [OLD, IDENTITY])

@@ -159,7 +159,7 @@ def test_only_containers_that_the_pod_names_are_used(container: Container) -> No
     add_pod(container, "web-0", "web")
     assert container.hooks.targets(container.hook) == [Target("db", "db-0", "db")]
     container.define(container="proxy")
-    with pytest.raises(InvalidSpec, match='does not allow hooks in its container "proxy"'):
+    with pytest.raises(InvalidSpec, match=r'container "proxy".*annotation'):
         container.hooks.targets(container.hook)
     del container.pod["metadata"]["annotations"]
     assert (container.result("freeze").reason, container.ran()) == ("HookNotAllowed", [])

@@ -11,7 +11,7 @@ import pytest
 from cinderbank.app import Operator
 from cinderbank.client.advice import problems
 from cinderbank.config import Settings
-from cinderbank.controllers.error_status import ErrorReporter
+from cinderbank.controllers.error_status import NOT_RECONCILED, ErrorReporter
 from cinderbank.errors import Forbidden
 from cinderbank.kube import watch
 from cinderbank.kube.client import connect
@@ -147,9 +147,10 @@ def test_a_status_that_cannot_be_read_says_so_until_it_is_corrected(kube, operat
     assert operator._work(key)
     [problem] = problems(kube.raw(key))
     assert f"status.{field}" in problem.message and condition(kube.raw(key), "Ready")["status"] == ready
+    assert NOT_RECONCILED in json.dumps(kube.raw(key))
     assert kube.raw(key)["status"].pop(field) == 7
     operator._work(key)
-    assert "cannot reconcile" not in json.dumps(kube.raw(key))
+    assert NOT_RECONCILED not in json.dumps(kube.raw(key))
 
 
 def test_a_bug_shows_in_the_status(kube, operator):

@@ -48,12 +48,13 @@ def test_a_missing_rule_or_crd_is_logged_once_and_needs_no_restart(caplog, error
     server, watch, told = watching()
     server.errors["list"] = error
     assert [watch.run_once(), watch.run_once()] == [FAILED_SECONDS] * 2
-    assert caplog.text.count("are not served") == 1 and not told
+    assert [each.levelname for each in caplog.records] == ["WARNING"] and not told
+    assert all(each in caplog.text for each in ("VolumeStandby", "CRD", "RBAC"))
     server.errors.clear()
     assert watch.run_once() == AGAIN_SECONDS and len(told) == 2
     server.errors["watch 7"] = error
     watch.run_once()
-    assert caplog.text.count("are not served") == 2
+    assert caplog.messages.count(caplog.messages[0]) == 2
 
 
 @pytest.mark.parametrize("error", [SourceGone("expired", status_code=410), Unavailable("away"), ValueError("a bug")])

@@ -20,7 +20,8 @@ from tests.fakes.kube_server import WatchedKube, serving
 
 MANY = 600
 """More than one page of a list."""
-SLOWER = "Events go through its handlers"
+PRIVATE_FUNCTION = "infinite_watch"
+"""The function of kopf that a warning names if it is missing."""
 
 
 @pytest.fixture
@@ -80,7 +81,7 @@ def test_every_event_arrives_in_order_also_after_an_error(namespaces, kube, capl
     with watched(namespaces) as events:
         assert [events.get(timeout=120) for _ in names] == [(False, name) for name in names]
         assert_a_short_life_is_seen(kube, events)
-    assert SLOWER not in caplog.text
+    assert PRIVATE_FUNCTION not in caplog.text
 
 
 @pytest.mark.parametrize(("missing", "namespaces"), [("function", ()), ("module", ("team",))])
@@ -92,7 +93,7 @@ def test_without_the_private_function_events_arrive_through_handlers(
     with watched(namespaces) as events:
         assert sorted(events.get(timeout=120) for _ in names) == [(False, name) for name in names]
         assert_a_short_life_is_seen(kube, events)
-    assert caplog.text.count(SLOWER) == 1
+    assert caplog.text.count(PRIVATE_FUNCTION) == 1
     assert not [event for _, event in kube.changes if b"MODIFIED" in event], "kopf changes no object"
 
 

@@ -79,14 +79,14 @@ def test_the_address_counts_that_a_name_leads_to(server: S3Server, monkeypatch: 
     store.close()
     for leads_to[:] in (["127.0.0.5"], ["127.0.0.1", "127.0.0.5"]):
         store = S3Store(location, CREDENTIALS)
-        with pytest.raises(Unavailable, match=r"evil.test is at 127.0.0.5, and the operator does not connect"):
+        with pytest.raises(Unavailable, match=r"evil.test .* 127.0.0.5.*does not connect"):
             store.get("bank.json", 10)
     assert len(server.requests) == 1
 
 
 def test_a_cloud_is_held_to_it_too(connect_to: Connect) -> None:
     deny(["127.0.0.0/8"])
-    with pytest.raises(Unavailable, match=r"127.0.0.1 is at 127.0.0.1, and the operator does not connect"):
+    with pytest.raises(Unavailable, match=r"127.0.0.1 .* 127.0.0.1.*does not connect"):
         connect_to()
 
 

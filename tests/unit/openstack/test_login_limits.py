@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from collections import Counter
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -90,7 +91,7 @@ def test_then_a_few_a_day(house: House) -> None:
 def test_it_is_told_and_ends_with_the_right_password(house: House) -> None:
     house.refused()
     error = house.refused()
-    assert error.message.startswith("Secret team/openstack: cannot log in to cloud here")
+    assert re.match(r"Secret team/openstack: .*log in.*cloud here", error.message)
     assert "requires authentication. (with auth.password of clouds.yaml)" in error.message
     assert "when the Secret is changed" in error.message
     assert error.retry_after_seconds == 300

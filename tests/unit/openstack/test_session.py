@@ -115,13 +115,13 @@ def test_a_domain_that_is_missing_is_the_users_to_mend(cloud: Cloud, connect_to:
 
 def test_a_region_that_is_not_there(cloud: Cloud, connect_to: Connect) -> None:
     cloud.regions = {"volumev3": ["One", "Two"], "image": ["One"]}
-    with pytest.raises(InvalidSpec, match=r"no public image service in region Two.*: One"):
+    with pytest.raises(InvalidSpec, match=r"public image .* Two.*: One"):
         connect_to(region_name="Two")
 
 
 def test_a_region_that_nobody_chose(cloud: Cloud, connect_to: Connect) -> None:
     cloud.regions = {"volumev3": ["One", "Two"], "image": ["One"]}
-    with pytest.raises(InvalidSpec, match=r"region_name is missing, and there are several regions: One, Two"):
+    with pytest.raises(InvalidSpec, match=r"region_name.*missing.*One, Two"):
         connect_to(region_name=None)
 
 
@@ -197,7 +197,7 @@ def test_no_redirect_is_followed(cloud: Cloud, connect_to: Connect, status: int)
         cloud.cinder("GET", "/types", Answer(status, headers={"Location": there}))
         cloud.glance("GET", f"/images/{IMAGE}/file", Answer(status, headers={"Location": there}))
     for _ in range(3):
-        with pytest.raises(Unavailable, match=r"redirects to http://.*/elsewhere, and no redirect is followed"):
+        with pytest.raises(Unavailable, match=r"redirect.* http://.*/elsewhere"):
             OpenStackCinder(connection).volume_types()
         with (
             pytest.raises(Unavailable, match="no redirect is followed"),
@@ -259,7 +259,7 @@ def test_the_metadata_of_all_volumes_is_bounded_in_memory(
     cloud.cinder("GET", "/volumes/detail", Answer(body={"volumes": volumes}))
     cinder = OpenStackCinder(connect_to())
     assert cinder.volumes_tagged("not", "there") == []
-    with pytest.raises(Unavailable, match="the metadata of all volumes takes more than"):
+    with pytest.raises(Unavailable, match=r"metadata.*all volumes.* \d+ bytes"):
         cinder.volumes()
 
 

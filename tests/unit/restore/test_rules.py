@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+import re
 from dataclasses import replace
 from datetime import timedelta
 from typing import Any
@@ -302,7 +303,8 @@ def test_a_dry_run_tells_what_it_found() -> None:
 def test_what_could_not_be_put_back_is_told() -> None:
     tried = (intent("set-image-metadata", tries=4), intent("bootable", tries=4))
     done = next_step(restore_observed(**with_volume(made(bootable=True), memory=restore_memory(*tried, source=LINUX))))
-    assert done == NoteLosses("bootable could not be set to false; image metadata could not be restored (os_type)")
+    assert isinstance(done, NoteLosses)
+    assert re.fullmatch(r"bootable[^;]*false; image metadata[^;]*\(os_type\)", done.message)
 
 
 def test_what_both_have_stays() -> None:

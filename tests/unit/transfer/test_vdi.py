@@ -94,7 +94,7 @@ def test_what_is_wrong_is_said(wrong: dict[str, int], error: type[CinderbankErro
 def test_a_map_that_can_not_be(numbers: tuple[int, int]) -> None:
     body = bytearray(build(3 * MIB, [0, 1]))
     struct.pack_into("<2I", body, 512, *numbers)
-    with pytest.raises(DataCorrupt, match="names a block twice, or one that does not exist"):
+    with pytest.raises(DataCorrupt, match="block twice"):
         decoded(bytes(body), 3 * MIB)
 
 

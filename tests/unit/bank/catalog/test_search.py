@@ -11,6 +11,7 @@ import pytest
 
 from cinderbank.bank import layout
 from cinderbank.bank.catalog import listing, search, volume_listing
+from cinderbank.bank.catalog.selector import DAMAGED
 from cinderbank.bank.format import manifest as manifests
 from cinderbank.bank.format.crypto import KeyEncryptionKey
 from cinderbank.bank.format.index import Geometry
@@ -242,7 +243,7 @@ def test_one_that_a_check_found_damaged_is_not_good(store: MemoryStore) -> None:
     assert chosen(store, BY_ID).backup_id == backup_id(3)
     for number in (1, 3):
         store.put(layout.tomb("site-a", backup_id(number)), Tombstone(VOLUME).dump())
-    assert "a check or a restore drill found it damaged" in none(store, BY_ID).message
+    assert DAMAGED in none(store, BY_ID).message
 
 
 def test_a_report_of_damage_that_can_not_be_read_hides_no_other(store: MemoryStore) -> None:

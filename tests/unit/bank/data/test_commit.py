@@ -220,7 +220,7 @@ def test_a_manifest_of_another_backup_is_corrupt() -> None:
     back_up(store, CONTENT, backup_id=OTHER_BACKUP)
     key = layout.manifest(SITE, BACKUP, VOLUME)
     store.spoil(key, store.objects[layout.manifest(SITE, OTHER_BACKUP, VOLUME)])
-    with pytest.raises(DataCorrupt, match="not the one that its commit record names"):
+    with pytest.raises(DataCorrupt, match=f"{BACKUP}.*manifest.*commit record"):
         bank.find(BACKUP)
 
 
@@ -229,8 +229,9 @@ def test_a_voided_session_is_broken_and_its_seal_stays() -> None:
     _write(store, 1)
     seal = layout.seal(SITE, BACKUP, VOLUME)
     store.put(seal, VOID.dump())
-    with pytest.raises(SourceGone, match="garbage collection has ended it"):
+    with pytest.raises(SourceGone, match=f"{BACKUP}.*garbage collection") as broken:
         bank_on(store).seal(SITE, BACKUP, VOLUME)
+    assert broken.value.reason == "SessionBroken"
     assert bank_on(store).discard(SITE, BACKUP)
     assert seal in store.objects
     assert bank_on(store).find(BACKUP) is None
@@ -413,8 +414,9 @@ def test_what_another_site_wrote_is_never_changed() -> None:
         lambda: elsewhere.open_session(SITE, OTHER_BACKUP, VOLUME),
         lambda: elsewhere.seal(SITE, BACKUP, VOLUME),
     ):
-        with pytest.raises(Forbidden, match="use a BackupBank, or a bank configuration file, with site: "):
+        with pytest.raises(Forbidden, match=f"BackupBank.*site: {SITE}") as refused:
             change()
+        assert refused.value.reason == "BankReadOnly"
     assert store.objects == before
     assert elsewhere.observe(SITE, BACKUP).sealed
 

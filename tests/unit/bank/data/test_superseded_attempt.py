@@ -95,9 +95,9 @@ def both_copies_are_another_attempts() -> MemoryStore:
 
 def test_the_backup_is_refused_and_never_read_as_something_else() -> None:
     store = both_copies_are_another_attempts()
-    with pytest.raises(DataCorrupt, match="not the one that its commit record names"):
+    with pytest.raises(DataCorrupt, match=f"{BACKUP}.*manifest.*commit record"):
         bank_on(store).find(BACKUP)
-    with pytest.raises(DataCorrupt, match="not the one that its commit record names"):
+    with pytest.raises(DataCorrupt, match=f"{BACKUP}.*manifest.*commit record"):
         content_of(store)
     verdicts: list[Verdict] = []
     Checker(bank_on(store), Plan(Level.MANIFEST), on_verdict=verdicts.append).run()

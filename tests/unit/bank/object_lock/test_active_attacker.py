@@ -201,7 +201,7 @@ def test_no_lock_is_claimed_without_each_data_key_that_the_backup_needs(who_lock
             attack(site.store, "supplant", data_key)
 
     site.store.before_request, site.options["lock"] = strike, LOCK if who_locks == "transfer" else None
-    with pytest.raises(DataCorrupt, match=f"keys/{data_key}/ was overwritten or deleted before it could be locked"):
+    with pytest.raises(DataCorrupt, match=f"keys/{data_key}/ .*overwritten or deleted"):
         site.transfer(made)
         operator.seal(SITE, made, VOLUME)
     assert state.read_seal(site.store, SITE, made) is None
@@ -349,7 +349,7 @@ def test_a_key_that_the_thief_adds_to_a_plain_bank_does_not_close_its_past():
     [made] = site.nights(1)
     site.bank(keks=[OTHER_KEK]).writing_keys()
     bank = site.bank(at=site.store.now)
-    with pytest.raises(InvalidSpec, match=r"never had a key.*bank configuration file and --bucket-time") as refused:
+    with pytest.raises(InvalidSpec, match=r"never had a key.*configuration file.*--bucket-time") as refused:
         opening(bank.store, bank.keys)
     assert refused.value.reason == "BankKeyMissing"
     assert bank.select(BackupSelector(VOLUME)).backup_id == made and site.read(made, at=bank.at) == site.content

@@ -103,7 +103,7 @@ def test_a_backup_gives_up_on_a_bank_that_has_filled_up(cloud, s3, monkeypatch, 
     assert (item["status"]["phase"], item["status"]["outcome"]["reason"]) == ("Failed", "BankFull")
     assert [each for things in cloud.things.values() for each in things] == [VOLUME]
     assert not [key for key in s3.store.objects if "/intents/" in key or "/chunks/" in key]
-    assert "run the command again" in err and "To continue" not in err
+    assert "run the command again" in err and "cinderbank wait" not in err
 
 
 def cron_line():

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -182,7 +183,7 @@ def test_a_read_only_bank_file_writes_nothing(bank: S3Server, tmp_path: Path) ->
 def test_a_difference_is_taken_back_by_a_full_check(bank: S3Server, capsys: pytest.CaptureFixture[str]) -> None:
     bank_on(bank.store).report_difference(SITE, BACKUP, VOLUME, VOLUME)
     assert bank_command("check", BACKUP) == 0
-    assert f"backup {BACKUP}: a restore drill returned data that differs" in "".join(capsys.readouterr())
+    assert re.search(f"{BACKUP}.*drill.*differs", "".join(capsys.readouterr()))
     assert bank_on(bank.store).damaged_backups() == {(SITE, BACKUP)}
     assert bank_command("check", BACKUP, "--level", "full") == 0
     assert bank_on(bank.store).damaged_backups() == frozenset()
@@ -228,7 +229,7 @@ def test_keys_that_may_only_read_are_enough(bank: S3Server, tmp_path: Path, capl
     bank.rules.append(s3_server.on(s3_server.error(403, "AccessDenied"), "PUT", "POST", "DELETE"))
     assert bank_command("export", BACKUP, "out.raw") == 0
     assert (tmp_path / "out.raw").read_bytes() == CONTENT
-    assert "is not protected from deletion" in caplog.text
+    assert re.search(r"WARNING.*garbage collection.*AccessDenied", caplog.text)
 
 
 def test_a_file_that_is_there_stays(bank: S3Server, tmp_path: Path) -> None:

@@ -14,6 +14,7 @@ from tests.unit.cli.bank.test_import_image import exported, imported, piped, wri
 
 bank = test_import_image.bank
 UEFI = "--bootable --image-property hw_firmware_type=uefi"
+RAW_DISK_ADVICE = "leave out"
 
 
 @pytest.mark.parametrize(
@@ -30,8 +31,10 @@ def test_what_is_no_whole_disk_needs_format_raw(bank, data, said):
 
 
 def test_a_description_is_not_called_a_raw_disk(bank):
+    write(gpt_disk())
+    assert RAW_DISK_ADVICE in bank("import disk --name web --format vmdk", 64)
     write(b"<Envelope/>")
-    assert "leave out" not in bank("import disk --name web --format vmdk", 64) and "OVF" in bank.err
+    assert RAW_DISK_ADVICE not in bank("import disk --name web --format vmdk", 64) and "OVF" in bank.err
 
 
 def test_a_stream_gets_the_warnings_of_a_file(bank):
@@ -43,7 +46,7 @@ def test_a_stream_gets_the_warnings_of_a_file(bank):
 def test_advice_does_not_lead_below_a_snapshot(bank):
     write(ESXI.encode(), "web.vmdk"), write(bytes(1 << 20), "web-flat.vmdk"), write(b"COWD", "web-000001-delta.vmdk")
     assert "web-flat" not in bank("import web.vmdk --name web --format vmdk", 64) and "web-000001" in bank.err
-    assert "web-000001" in bank("import web-flat.vmdk --name web --format vmdk", 64) and "leave out" not in bank.err
+    assert "web-000001" in bank("import web-flat.vmdk --name web --format vmdk", 64) and RAW_DISK_ADVICE not in bank.err
     os.symlink("web-flat.vmdk", "disk")
     imported(bank, "--format raw")
     assert "web-000001" in bank.err

@@ -99,7 +99,8 @@ def test_the_verbs_of_a_bank(command, tmp_path):
 def test_a_first_try_creates_the_directory(create, command, tmp_path, place):
     assert "does not exist" in command(f"bank ls --bank {place}", 66)
     assert not list(tmp_path.glob("new*"))
-    assert "whoever can read the directory" in create(place)
+    said = create(place)
+    assert "new bank" in said and "read the directory" in said
     [root] = tmp_path.glob("new*")
     assert root.stat().st_mode & 0o777 == 0o700
     assert "new bank" not in create(place)
@@ -180,7 +181,7 @@ def test_a_url_creates_a_bank_under_any_name(create, command, caplog):
     create(create("./bank.conf", 64).split()[-1])
     assert not caplog.text
     assert BACKUP in command("bank ls --bank ./bank.conf")
-    assert "not a configuration file" in caplog.text
+    assert "WARNING" in caplog.text and Path("bank.conf").resolve().as_uri() in caplog.text
 
 
 def test_a_directory_for_the_backups_of_a_json_file_becomes_a_bank(create):

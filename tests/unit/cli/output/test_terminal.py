@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import sys
 from pathlib import Path
 
@@ -68,8 +69,7 @@ def test_many_objects_fit_the_terminal(capsys: pytest.CaptureFixture[str], monke
 
 
 @pytest.mark.parametrize(
-    ("reason", "shown"),
-    [("CreatingVolume", "stopping the Pods that use the old volume"), ("StoppingPods", "its own words")],
+    ("reason", "shown"), [("CreatingVolume", "stopping .*Pods.*"), ("StoppingPods", "its own words")]
 )
 def test_a_stage_is_not_described_as_the_phase(reason: str, shown: str, capsys: pytest.CaptureFixture[str]) -> None:
     status = {
@@ -78,4 +78,4 @@ def test_a_stage_is_not_described_as_the_phase(reason: str, shown: str, capsys: 
         "conditions": [{"type": "Ready", "status": "False", "reason": reason, "message": "its own words"}],
     }
     Progress().show([{"kind": "VolumeRestore", "metadata": {"name": "data"}, "spec": {}, "status": status}])
-    assert capsys.readouterr().err.split(maxsplit=2)[1:] == ["Closed", f"{shown}\n"]
+    assert re.fullmatch(rf"\s*\S+ +Closed +{shown}\n", capsys.readouterr().err)

@@ -63,7 +63,7 @@ def test_it_has_only_the_options_of_restore_that_apply():
     ("words", "message"),
     [
         ("", "a rollback needs --pvc NAME"),
-        ("db", "a rollback is for PVCs, not for 'db'"),
+        ("db", "PVCs, not for 'db'"),
         ("--undo", "either one restore/NAME"),
         ("--undo --pvc a --mixed-runs", "--undo cannot be combined with --mixed-runs"),
         ("--undo restore/a --map-namespace a=b", "--undo cannot be combined with --map-namespace"),

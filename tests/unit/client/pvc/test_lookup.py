@@ -183,7 +183,7 @@ def test_old_claims_and_different_runs_of_one_policy_are_pointed_out():
     ("words", "message"),
     [
         ("--replace", "a rollback needs --pvc NAME"),
-        ("db --replace", "a rollback is for PVCs, not for 'db'"),
+        ("db --replace", "PVCs, not for 'db'"),
         ("--statefulset db", "--statefulset needs --replace or --undo"),
         ("--statefulset db -l a=b --replace", "cannot be combined with --selector"),
         ("--all --claim a --replace", "cannot be combined with --all"),

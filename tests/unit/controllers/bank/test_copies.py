@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 from copy import deepcopy
 from datetime import datetime, timedelta
 from types import SimpleNamespace
@@ -541,7 +542,7 @@ def test_the_status_says_why_the_pod_of_a_copy_does_not_start() -> None:
     house.run()
     house.facts = JobRunning(None, waiting="exceeded quota")
     house.run()
-    assert house.raw["status"]["copies"]["message"] == "the Job has not started yet: exceeded quota"
+    assert re.search(r"not started.*exceeded quota", house.raw["status"]["copies"]["message"])
     house.facts = JobRunning(None)
     house.run()
     assert "reason" not in house.raw["status"]["copies"]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import dataclass, field
 from datetime import timedelta
 from types import SimpleNamespace
@@ -218,7 +219,7 @@ def test_the_status_says_why_the_pod_of_a_collection_does_not_start() -> None:
     house = House()
     house.collections.facts = JobRunning(None, waiting="exceeded quota")
     house.run()
-    assert house.status["maintenance"]["refusedMessage"] == "the Job has not started yet: exceeded quota"
+    assert re.search(r"not started.*exceeded quota", house.status["maintenance"]["refusedMessage"])
     house.collections.facts = JobRunning(None)
     house.run()
     assert "refusedReason" not in house.status["maintenance"]

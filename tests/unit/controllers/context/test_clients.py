@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from types import SimpleNamespace
 from typing import Any
 
@@ -98,7 +99,7 @@ def test_who_restores_from_a_bank_that_is_gone_is_told_of_its_copies() -> None:
     api = Api({"metadata": {}, "spec": spec, "status": status})
     with pytest.raises(Unavailable) as refused:
         FakeContext(api=api).open_bank("team", "main")
-    assert "no bucket. BackupBank offsite has copies of its backups" in refused.value.message
+    assert re.search(r"no bucket.*BackupBank offsite.*copies", refused.value.message)
 
 
 @pytest.mark.parametrize("target", ["main", "far"])

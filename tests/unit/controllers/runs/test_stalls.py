@@ -1,5 +1,6 @@
 """Delays as the reconciler shows them: Pods that do not start, and a BackupBank or a Secret that is gone."""
 
+import re
 import time
 from contextlib import closing
 from datetime import timedelta
@@ -87,7 +88,7 @@ def test_without_the_right_to_list_events_the_job_is_named():
 
     with closing(jobs.KubeJobs(TRANSFER, Strict(), "here", 1, lambda key: None)) as runner:
         runner.start(KEY, ACCESS, REQUEST)
-        assert "it has no Pod; see kubectl -n here describe job" in runner.observe(KEY, ACCESS).waiting
+        assert re.search(r"no Pod.*kubectl -n here describe job", runner.observe(KEY, ACCESS).waiting)
 
 
 def test_a_suspended_job_is_a_queue():
