@@ -1,6 +1,7 @@
 # The operator's image. deploy/image/build.sh builds it with docker or buildah, also where no
 # registry can be reached. Any base with Python 3.11 or later and its venv module will do.
-ARG BASE=docker.io/library/python:3.11-slim-bookworm
+# Debian 13 has librbd 18.2. An older one cannot use a Ceph cluster that has the read balancer.
+ARG BASE=docker.io/library/python:3.11-slim-trixie
 # The target `files` is a second image, with libguestfs. Its base is Debian 13 or later, whose kernel mounts
 # what a new mkfs.xfs makes, and has the same Python as BASE, at the same path.
 ARG FILES_BASE=docker.io/library/python:3.11-slim-trixie

@@ -4,7 +4,7 @@
 #   deploy/image/build.sh                   with docker, or with buildah as root
 #   deploy/image/build.sh files             the image with libguestfs, into dist/cinderbank-files-image.tar
 #   BASE=registry/python:3.11-slim ...      another base image
-#   BASE=local ...                          a base made of Debian packages (debootstrap): no registry
+#   BASE=local ...                          a base made of Debian packages (mmdebstrap): no registry
 #                                           is asked; chosen by itself where none can be reached
 #   LIBRBD=no ...                           without Ceph's libraries, which need a Debian mirror
 #   BUILDER=docker|buildah, TAG=localhost/cinderbank:VERSION
@@ -18,12 +18,13 @@ cd "$(dirname "$0")/../.."
 version=$(sed -n 's/^version = "\(.*\)"/\1/p' pyproject.toml | head -1)
 target=${1:-}
 case $target in
-"") name=cinderbank suite=bookworm ;;
-files) name=cinderbank-files suite=trixie ;;
+"") name=cinderbank ;;
+files) name=cinderbank-files ;;
 *) echo "build.sh: there is no image $target: give files, or nothing for the operator's" >&2; exit 1 ;;
 esac
 tag=${TAG:-localhost/$name:$version}
 out=dist/$name-image.tar
+suite=trixie
 default_base=docker.io/library/python:3.11-slim-$suite
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/cinderbank/image-base
 started=$SECONDS
@@ -66,15 +67,21 @@ fi
 
 # Prints the path of a tar of a minimal Debian with Python, made once per Debian release and month.
 local_base() {
-    local root=$work/rootfs tar
+    local root=$work/rootfs tar bootstrap
     tar=$cache/$suite-$(date -u +%Y-%m).tar
     if [ ! -f "$tar" ]; then
-        [ "$(id -u)" = 0 ] || die "a local base needs root (debootstrap)"
-        command -v debootstrap >/dev/null \
-            || die "needs debootstrap: apt-get install --no-install-recommends debootstrap"
-        debootstrap --variant=minbase --include=python3,python3-venv,ca-certificates \
-            "$suite" "$root" >"$work/debootstrap.log" 2>&1 \
-            || { tail -5 "$work/debootstrap.log" >&2; die "debootstrap failed"; }
+        [ "$(id -u)" = 0 ] || die "a local base needs root"
+        # mmdebstrap is several times faster.
+        if command -v mmdebstrap >/dev/null; then
+            # It ignores the machine's apt configuration, which may be made for a mirror that is a snapshot.
+            apt-config dump Acquire::Check-Valid-Until Acquire::Check-Date >"$work/apt.conf"
+            bootstrap=(mmdebstrap --dpkgopt=force-unsafe-io "--aptopt=$work/apt.conf")
+        elif command -v debootstrap >/dev/null; then bootstrap=(debootstrap)
+        else die "needs mmdebstrap or debootstrap: apt-get install --no-install-recommends mmdebstrap"
+        fi
+        "${bootstrap[@]}" --variant=minbase --include=python3,python3-venv,ca-certificates \
+            "$suite" "$root" >"$work/bootstrap.log" 2>&1 \
+            || { tail -5 "$work/bootstrap.log" >&2; die "${bootstrap[0]} failed"; }
         rm -rf "$root"/var/cache/apt/* "$root"/var/lib/apt/lists/* "$root"/var/log/* \
             "$root"/usr/share/doc/* "$root"/usr/share/man/* "$root"/usr/share/locale/* \
             "$root"/usr/share/info/* "$root"/dev/*

@@ -51,7 +51,7 @@ PACKAGES = {
     "skopeo": "skopeo",
     # `make image`, where no registry can be reached.
     "buildah": "buildah",
-    "debootstrap": "debootstrap",
+    "mmdebstrap": "mmdebstrap",
 }
 
 
