@@ -13,10 +13,10 @@ PYTHON = $(error Python 3.11 or later is needed. Install it, or name it: make PY
 endif
 VENV := .venv/bin
 
-.PHONY: help demo demo-real demo-quick demo-down test test-real chosen-python check nightly bench fmt crds manifest up down status image image-files executable docs
+.PHONY: help demo demo-real demo-quick demo-down test test-real chosen-python check nightly measure-tests bench fmt crds manifest up down status image image-files executable docs
 
 help: ## Show this list
-	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## /\1\t/' | expand -t 14
+	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## /\1\t/' | expand -t 16
 
 demo: ## Back up at site A, restore at site B and compare, on real OpenStack if it can run here (otherwise demo-quick)
 	@if $(PYTHON) -m tests.rig preflight demo; then kind=real; else kind=quick; fi; $(MAKE) --no-print-directory demo-$$kind
@@ -31,18 +31,22 @@ demo-down: ## Stop the demo and delete its data
 	rm -rf .demo
 	@test ! -e .rig || $(PYTHON) -m tests.rig down
 
-test: .venv/ready ## Run lint, type and import checks and the tests on fakes (five minutes, no root; RINGS= selects suites)
-	@$(VENV)/python -m tests.rings $(or $(RINGS),quick)
+test: .venv/ready ## Run lint, type and import checks and the core tests on fakes (four minutes, no root; SUITES= selects others)
+	@$(VENV)/python -m tests.suites $(or $(SUITES),$(RINGS),quick)
 
-test-real: .venv/ready ## Run the tests on real OpenStack, Kubernetes, S3 and Chromium, and the exhaustive sweeps (RINGS=)
-	@$(VENV)/python -m tests.rings $(or $(RINGS),real)
+test-real: .venv/ready ## Run the tests on real OpenStack, Kubernetes, S3 and Chromium, and the other tests on fakes (SUITES=)
+	@$(VENV)/python -m tests.suites $(or $(SUITES),$(RINGS),real)
 
-check: .venv/ready ## Run `make test` without the `life` test suite
-	@$(VENV)/python -m tests.rings style types layers unit crash
+check: .venv/ready ## Run lint, type and import checks and the suites `unit` and `crash`
+	@$(VENV)/python -m tests.suites style types layers unit crash
 
 nightly: .venv/ready ## Run the long tests at low priority (hours): 100,000 model runs, fuzzing, concurrent sites and more
 	@$(VENV)/uv sync --locked --quiet --inexact --group nightly
 	@nice -n 15 $(VENV)/python -m tests.nightly $(PARTS)
+
+measure-tests: .venv/ready ## Measure time and coverage of each test file, and choose those of `make test` (Python 3.12 or later)
+	@$(VENV)/uv sync --locked --quiet --inexact --group measure
+	@$(VENV)/python -m tests.measure
 
 bench: ## Benchmark against cinder-backup, restic, borg and others, and write docs/benchmarks.md (PARTS=, ROUNDS=, QUICK=1, ARGS=)
 	@$(PYTHON) -m tests.rig preflight bench

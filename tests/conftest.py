@@ -1,4 +1,4 @@
-"""Marks each test with its folder, and refuses a test that no tier runs. In CI a skipped test is a failure."""
+"""Marks each test with its folder, and refuses a test that no suite runs. In CI a skipped test is a failure."""
 
 from __future__ import annotations
 
@@ -16,7 +16,8 @@ from tests import nightly, tiers
 TESTS = Path(__file__).parent
 ON_THE_RIG = ("contract", "integration", "e2e")
 NIGHTLY = os.environ.get("CINDERBANK_NIGHTLY") == "1"
-RING_REQUIRED = os.environ.get("CINDERBANK_RING_REQUIRED") == "1"
+FORBIDS_SKIPS = "1" in map(os.environ.get, ("CINDERBANK_NO_SKIPS", "CINDERBANK_RING_REQUIRED"))
+"""The second name is that of version 0.4.0."""
 
 # Tests start hundreds of processes of ours. Without bytecode on disk a transfer compiles openstacksdk and
 # numpy anew, which takes 3.5 s of CPU, not 0.8; containers often set this variable for everybody.
@@ -24,18 +25,24 @@ os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
 sys.dont_write_bytecode = False
 
 # No clock decides, and the same examples each time: new examples are tried by `make nightly`.
-settings.register_profile("rings", deadline=None, derandomize=not NIGHTLY, suppress_health_check=[HealthCheck.too_slow])
-settings.load_profile("rings")
+settings.register_profile(
+    "suites", deadline=None, derandomize=not NIGHTLY, suppress_health_check=[HealthCheck.too_slow]
+)
+settings.load_profile("suites")
 
 
 @cache
 def tier_problem(path: Path, marks: frozenset[str]) -> str:
-    """Empty if a nightly part or exactly one ring runs such a test."""
+    """Empty if a nightly part or exactly one suite runs such a test."""
     path = path.relative_to(TESTS.parent)
     if "nightly" in marks:
-        return "" if nightly.parts_of(path) else "has the mark nightly, but no part in tests/nightly.py runs its file"
-    rings = tiers.rings_of(path, marks)
-    return "" if len(rings) == 1 else f"must belong to one ring of tests/tiers.py, but belongs to {rings}"
+        return (
+            ""
+            if nightly.has_part(path, marks)
+            else "has the mark nightly, but no part in tests/nightly.py runs its file"
+        )
+    suites = tiers.suites_of(path, marks)
+    return "" if len(suites) == 1 else f"must belong to one suite of tests/tiers.py, but belongs to {suites}"
 
 
 @pytest.hookimpl(tryfirst=True)  # before -m deselects
@@ -48,11 +55,11 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         config.hook.pytest_deselected(items=[item for item in items if "nightly" in marks[item]])
         items[:] = [item for item in items if "nightly" not in marks[item]]
     for item in items:
-        ring = item.path.parts[len(TESTS.parts)]
-        item.add_marker(getattr(pytest.mark, ring))
+        folder = item.path.parts[len(TESTS.parts)]
+        item.add_marker(getattr(pytest.mark, folder))
         if shares_a_fixture(item):
             item.add_marker(pytest.mark.xdist_group(str(item.path.relative_to(TESTS))))
-        if ring in ON_THE_RIG and item.get_closest_marker("timeout") is None:
+        if folder in ON_THE_RIG and item.get_closest_marker("timeout") is None:
             item.add_marker(pytest.mark.timeout(1200))
 
 
@@ -71,14 +78,12 @@ def shares_a_fixture(item: pytest.Item) -> bool:
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
     skipped = terminalreporter.stats.get("skipped", [])
-    if RING_REQUIRED and skipped:
-        terminalreporter.write_line(
-            f"{len(skipped)} skipped: with CINDERBANK_RING_REQUIRED=1 that is a failure", red=True
-        )
+    if FORBIDS_SKIPS and skipped:
+        terminalreporter.write_line(f"{len(skipped)} skipped: with CINDERBANK_NO_SKIPS=1 that is a failure", red=True)
 
 
 @pytest.hookimpl(trylast=True)
 def pytest_sessionfinish(session: pytest.Session) -> None:
     reporter = session.config.pluginmanager.get_plugin("terminalreporter")
-    if RING_REQUIRED and reporter and reporter.stats.get("skipped") and session.exitstatus == 0:
+    if FORBIDS_SKIPS and reporter and reporter.stats.get("skipped") and session.exitstatus == 0:
         session.exitstatus = pytest.ExitCode.TESTS_FAILED

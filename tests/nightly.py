@@ -2,20 +2,24 @@
 
 Each line of output begins with its part. If a part fails, the later ones still run.
 A table at the end shows all results, followed by the tests that failed, and the exit code is 1.
+`python -m tests.nightly --list` prints the names of the parts as JSON.
 """
 
 from __future__ import annotations
 
-import os
+import json
 import subprocess
 import sys
 import time
+from collections.abc import Set
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from tests import rings
+from tests import suite_output, suites
+from tests.rig.paths import CLONE
+from tests.suite_output import Result
+from tests.tiers import SELECTIONS
 
-ROOT = Path(__file__).resolve().parent.parent
 FUZZ_SECONDS = 600
 SCHEDULES = 100_000
 MUTANT_SCHEDULES = 10_000
@@ -34,7 +38,7 @@ WITHOUT_RIG = {
     "interleavings": pytest(
         "-n", "auto", "tests/crash/bank/test_interleaving.py", "tests/crash/bank/test_one_object_lost.py"
     ),
-    "sweeps": ["-m", "tests.rings", "sweeps"],
+    "sweeps": ["-m", "tests.suites", "sweeps"],
     "releases": pytest("tests/unit/bank/test_earlier_releases.py"),
     "life": pytest("-n", "auto", "tests/life"),
     "memory": pytest("tests/unit/transfer/test_memory.py"),
@@ -54,6 +58,7 @@ SIDE_BY_SIDE = {
     "ui": pytest("-s", "tests/e2e/test_ui.py"),
     "quota": pytest("tests/crash/test_quota.py", "tests/crash/test_ceph.py", "tests/e2e/test_quota.py"),
     "installed": pytest("tests/e2e/test_installed.py"),
+    "stores": pytest("tests/contract/bank", "tests/contract/swift"),
 }
 """They share the rig, each in a project of its own. The longest come first."""
 AT_ONCE = 3
@@ -79,61 +84,77 @@ ALONE = {
     # The last one: it leaves volumes that Cinder cannot delete.
     "contents": pytest("tests/e2e/test_image_content.py"),
 }
-PARTS = WITHOUT_RIG | SIDE_BY_SIDE | ALONE
-NEEDS_RIG = {*SIDE_BY_SIDE, *ALONE}
 
 
-def parts_of(path: Path) -> list[str]:
-    """The parts that run the tests of this file. `path` is relative to the clone."""
-    return [name for name, words in PARTS.items() if any(map(path.is_relative_to, words))]
+NAMED_PATHS = [
+    word for words in (WITHOUT_RIG | SIDE_BY_SIDE | ALONE).values() for word in words if word.startswith("tests/")
+]
+
+
+def variants_of(suite: str, *options: str) -> list[str]:
+    """The suite together with its nightly tests, without the files that the parts above run."""
+    return pytest(*SELECTIONS[suite].arguments(), *(f"--ignore={each}" for each in NAMED_PATHS), *options)
+
+
+VARIANTS = {
+    "integration": variants_of("integration"),
+    "contract": variants_of("contract", *suites.SIDE_BY_SIDE),
+    "e2e": variants_of("e2e", *suites.SIDE_BY_SIDE),
+    "e2e-alone": variants_of("e2e-alone"),
+}
+PARTS = WITHOUT_RIG | SIDE_BY_SIDE | VARIANTS | ALONE
+NEEDS_RIG = PARTS.keys() - WITHOUT_RIG.keys()
+
+
+def has_part(path: Path, marks: Set[str]) -> bool:
+    """Whether a part runs a test with these marks. `path` is relative to the clone."""
+    return any(map(path.is_relative_to, NAMED_PATHS)) or any(SELECTIONS[each].has(path, marks) for each in VARIANTS)
 
 
 def main(chosen: list[str]) -> int:
     """Exit code 0 when every part that was chosen passed."""
+    if chosen == ["--list"]:
+        print(json.dumps(list(PARTS)))
+        return 0
     unknown = [name for name in chosen if name not in PARTS]
     if unknown:
         print(f"no such part: {', '.join(unknown)}; there are {', '.join(PARTS)}", file=sys.stderr)
         return 64
-    environment = {
-        **os.environ,
-        "PYTHONPATH": f"{ROOT / 'operator'}{os.pathsep}{ROOT}",
+    began = time.monotonic()
+    usual = suites.environment() | {"CINDERBANK_NO_SKIPS": "1"}
+    environment = usual | {
         "CINDERBANK_INTERLEAVINGS": str(INTERLEAVINGS),
         "CINDERBANK_NIGHTLY": "1",
         "CINDERBANK_TWO_SITES_SECONDS": str(TWO_SITES_SECONDS),
-        "CINDERBANK_RING_REQUIRED": "1",
     }
 
-    failures: list[str] = []
+    def rig(*arguments: str) -> bool:
+        return subprocess.run([*suites.RIG, *arguments], cwd=CLONE, env=environment, check=False).returncode == 0
 
-    def run(*arguments: str) -> int:
-        return subprocess.run([sys.executable, *arguments], cwd=ROOT, env=environment, check=False).returncode
-
-    def run_part(name: str) -> tuple[str, int, float]:
-        started = time.monotonic()
+    def run_part(name: str) -> Result:
+        is_ready = name not in VARIANTS | ALONE or rig("up")
+        # Adding Barbican restarts a Cinder, which would disturb the tests that run in parallel.
+        if not is_ready or (name in VARIANTS and not rig("up", "--only", "barbican")):
+            return Result(name, has_passed=False, remark="not run, because the test environment did not start")
         own = {"CINDERBANK_NIGHTLY_PART": name} if name in SIDE_BY_SIDE else {}
-        code = run("-m", "tests.rig", "up") if name in ALONE else 0
         # The sweeps keep their usual sizes, because other parts run the larger ones.
-        variables = None if name == "sweeps" else environment | own
-        has_passed = not code and rings.run(name, [sys.executable, *PARTS[name]], failures, variables)
-        return name, not has_passed, time.monotonic() - started
+        variables = usual if name == "sweeps" else environment | own
+        suite_output.run(result := Result(name), [sys.executable, *PARTS[name]], variables)
+        return result
 
     names = [name for name in PARTS if name in chosen or not chosen]
     if NEEDS_RIG & set(names):
-        run("-m", "tests.rig", "preflight", "nightly")  # only tells: `up` refuses what cannot work
-    starts_rig = bool(NEEDS_RIG & set(names)) and run("-m", "tests.rig", "status", "--quiet") != 0
-    rows = [run_part(name) for name in names if name in WITHOUT_RIG]
+        rig("preflight", "nightly")  # only tells: `up` refuses what cannot work
+    starts_rig = bool(NEEDS_RIG & set(names)) and not rig("status", "--quiet")
+    results = [run_part(name) for name in names if name in WITHOUT_RIG]
     if sharing := [name for name in names if name in SIDE_BY_SIDE]:
-        run("-m", "tests.rig", "up")  # if this fails, so does each part
+        rig("up")  # if this fails, so does each part
         with ThreadPoolExecutor(AT_ONCE) as pool:
-            rows += pool.map(run_part, sharing)
-    rows += [run_part(name) for name in names if name in ALONE]
+            results += pool.map(run_part, sharing)
+    results += [run_part(name) for name in names if name in VARIANTS | ALONE]
     if starts_rig:
-        run("-m", "tests.rig", "down")
-    print("\npart            result    seconds")
-    for name, code, seconds in rows:
-        print(f"{name:<15} {'FAILED' if code else 'passed':<8} {seconds:8.0f}")
-    print("", *failures, sep="\n")
-    return int(any(code for _, code, _ in rows))
+        rig("down")
+    return suite_output.report("part", results, time.monotonic() - began)
 
 
 if __name__ == "__main__":

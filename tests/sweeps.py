@@ -1,4 +1,4 @@
-"""Splits an exhaustive sweep into a sample, which `make test` runs, and the rest, which the ring `sweeps` runs."""
+"""Splits an exhaustive sweep into a sample, which CI runs, and the rest, which the suite `sweeps` runs."""
 
 from __future__ import annotations
 

@@ -1,18 +1,25 @@
-"""Says which tests each ring runs, and which rings each tier has."""
+"""Says which tests each suite runs, and which suites each make target runs."""
 
 from __future__ import annotations
 
+import csv
 from collections.abc import Set
 from dataclasses import dataclass
-from pathlib import PurePath
+from pathlib import Path, PurePath
 
-TIERS = {
-    "quick": ("style", "layers", "types", "unit", "crash", "life"),
-    "real": ("rig", "integration", "contract", "e2e", "e2e-alone", "pods", "sweeps", "rights"),
-}
-"""`make test` and `make test-real`. The third tier is `make nightly`, for the tests with the mark `nightly`."""
-GROUPS = TIERS | {"services": tuple(name for name in TIERS["real"] if name != "sweeps")}
-"""What RINGS= accepts besides single rings. CI runs `services`, and leaves the sweeps to `make nightly`."""
+SERVICES = ("rig", "integration", "contract", "e2e", "e2e-alone", "pods", "rights")
+TIERS = {"quick": ("style", "layers", "types", "core"), "real": (*SERVICES, "extended", "sweeps")}
+"""`make test` and `make test-real`. Together they run each test once, except those with the mark `nightly`."""
+GROUPS = TIERS | {"services": SERVICES}
+"""What SUITES= accepts besides single suites."""
+
+MEASUREMENTS = Path(__file__).parent / "measure/files.csv"
+"""Written by `make measure-tests`. A file that it does not list belongs to `core`."""
+EXTENDED_FILES = tuple(
+    row["file"] for row in csv.DictReader(MEASUREMENTS.read_text().splitlines()) if row["suite"] == "extended"
+)
+REQUIRED_CORE_FILES = ("tests/life/test_smoke.py", "tests/unit/test_suites.py")
+"""In `core` whatever they cost. The first has a whole backup and restore, a policy run and a failover."""
 
 
 @dataclass(frozen=True)
@@ -25,7 +32,8 @@ class Selection:
     not_marks: tuple[str, ...] = ()
 
     def has(self, path: PurePath, marks: Set[str]) -> bool:
-        is_below = any(map(path.is_relative_to, self.folders)) and not any(map(path.is_relative_to, self.without))
+        names = {str(each) for each in (path, *path.parents)}
+        is_below = not names.isdisjoint(self.folders) and names.isdisjoint(self.without)
         return is_below and marks.issuperset(self.marks) and marks.isdisjoint(self.not_marks)
 
     def arguments(self) -> list[str]:
@@ -34,11 +42,13 @@ class Selection:
         return [*self.folders, *(f"--ignore={each}" for each in self.without), "-m", expression]
 
 
-ON_FAKES = ("tests/unit", "tests/crash", "tests/life")
+ON_FAKES = ("tests/life", "tests/crash", "tests/unit")
 IN_A_CLUSTER = ("tests/contract/jobs", "tests/contract/kube")
-"""Contracts with Kubernetes. They run with the ring `integration`, which installs and uninstalls the operator."""
+"""Contracts with Kubernetes. They run with the suite `integration`, which installs and uninstalls the operator."""
 
 SELECTIONS = {
+    "core": Selection(ON_FAKES, without=EXTENDED_FILES, not_marks=("sweep",)),
+    "extended": Selection(EXTENDED_FILES, not_marks=("sweep",)),
     "unit": Selection(("tests/unit",), not_marks=("sweep",)),
     "crash": Selection(("tests/crash",), not_marks=("sweep",)),
     "life": Selection(("tests/life",), not_marks=("sweep",)),
@@ -51,6 +61,7 @@ SELECTIONS = {
 }
 
 
-def rings_of(path: PurePath, marks: Set[str]) -> list[str]:
-    """The rings that run a test with these marks. `path` is relative to the clone."""
-    return [name for name, selection in SELECTIONS.items() if selection.has(path, marks)]
+def suites_of(path: PurePath, marks: Set[str]) -> list[str]:
+    """The suites of TIERS that run a test with these marks. `path` is relative to the clone."""
+    in_tiers = [name for names in TIERS.values() for name in names if name in SELECTIONS]
+    return [name for name in in_tiers if SELECTIONS[name].has(path, marks)]

@@ -45,4 +45,4 @@ jobs:
       run: |
         uv sync --upgrade
         git checkout pyproject.toml uv.lock
-    - run: .venv/bin/python -m tests.rings unit crash
+    - run: .venv/bin/python -m tests.suites unit crash

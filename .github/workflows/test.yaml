@@ -34,17 +34,7 @@ jobs:
       run: uv lock --upgrade
     - name: Make room for the rig's 15 GiB
       run: sudo rm -rf /usr/local/lib/android /usr/share/dotnet
-    # The rig needs Debian 12 and root. Its node needs the cgroups of the machine, and loop devices that appear later.
-    # The cache is a volume, because overlay mounts cannot be made on the overlay of a container.
-    - name: make test test-real
-      run: |
-        docker run --rm --init --privileged --cgroupns host --volume /dev:/dev --volume /root/.cache \
-          --volume "$PWD:/src" --workdir /src --env DEBIAN_FRONTEND=noninteractive debian:12 bash -euc '
-            apt-get update -qq
-            apt-get install -qq --no-install-recommends ca-certificates git make procps python3 python3-venv
-            git config --global --add safe.directory "*"
-            .ci/run
-            exec make test RINGS=sweeps'
+    - run: .ci/in-debian sh -ec '.ci/run; make test SUITES=sweeps'
     - if: failure()
       run: sudo tar --create --gzip --ignore-failed-read --file rig-logs.tar.gz .rig/log
     - if: failure()

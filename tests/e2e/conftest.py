@@ -14,6 +14,7 @@ from dataclasses import dataclass, field
 
 import pytest
 
+from tests.stage import devices
 from tests.stage.bucket import Bucket
 from tests.stage.gate import Gate
 from tests.stage.namespace import Namespace
@@ -32,6 +33,7 @@ LONGEST = (
     "test_round_trip",
     "test_image_content",
     "test_kill",
+    "test_copies",
     "test_drill",
     "test_encrypted",
     "test_restore_of_deleted",
@@ -50,6 +52,13 @@ def stage() -> Stage:
     return Stage(required_rig(), own_project=WORKER)
 
 
+@pytest.fixture(scope="session")
+def shared_nodes(stage: Stage) -> Iterator[None]:
+    """Nova and a node at each site, started once for the suite `pods`."""
+    with devices.nodes(stage):
+        yield
+
+
 @dataclass
 class Running:
     """A site with its operator."""
@@ -61,7 +70,7 @@ class Running:
 
     @property
     def serves_all(self) -> bool:
-        """Never at site A, where the ring `integration` leaves hundreds of objects."""
+        """Never at site A, where the suite `integration` leaves hundreds of objects."""
         return WORKER is None and self.site.letter == "b"
 
     def start(self) -> None:

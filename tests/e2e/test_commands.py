@@ -102,6 +102,7 @@ def test_from_init_to_a_plan(here: Person, volume_id: str) -> None:
     here.runs("doctor", code=66)
 
 
+@pytest.mark.nightly
 def test_a_schedule_and_deletions(here: Person, volume_id: str) -> None:
     def in_bank() -> list[tuple[str, str]]:
         return [(row["backupID"], row["name"]) for row in json.loads(here.runs("bank", "ls", "-o", "json"))["backups"]]

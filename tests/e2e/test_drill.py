@@ -77,6 +77,7 @@ def test_a_backup_of_a_policy_is_drilled_and_verified(banked: Banked, a: Running
     assert not banked.reports(), "only damage is kept in the bank"
 
 
+@pytest.mark.nightly
 def test_one_changed_byte_of_the_scratch_volume_is_found(banked: Banked, stage: Stage, a: Running) -> None:
     """Changed past Cinder, while the operator is dead: between the restore and the reading back."""
     home, backup_id = banked.home, banked.backup["status"]["backupID"]

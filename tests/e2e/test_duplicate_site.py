@@ -9,7 +9,7 @@ from tests.stage.cloud import until
 from tests.stage.gate import LIMIT_SECONDS
 from tests.stage.namespace import condition
 
-pytestmark = pytest.mark.timeout(2400)
+pytestmark = [pytest.mark.timeout(2400), pytest.mark.nightly]
 
 
 def test_a_site_name_that_two_clusters_have_is_told_in_both(scene: Scene, a: Running, b: Running) -> None:

@@ -15,7 +15,7 @@ from tests.stage import luks
 from tests.stage.cloud import Cloud, until
 from tests.stage.site import Site, Stage, backup, restore
 
-pytestmark = pytest.mark.timeout(2400)
+pytestmark = [pytest.mark.timeout(2400), pytest.mark.nightly]
 PIECES = luks.Pieces({0: 0xA5, 5 << 20: 0x3C, 700 << 20: 0x5A, 1023 << 20: 0x77})
 
 

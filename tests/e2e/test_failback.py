@@ -8,20 +8,13 @@ from pathlib import Path
 
 import pytest
 
-from tests.e2e.test_pvc_lifecycle import nodes  # noqa: F401  a fixture
 from tests.e2e.test_rebuild import TABLE, serving, write
 from tests.stage.docs import bank_variables, blocks, cli_program, shell
 from tests.stage.person import Person
 from tests.stage.shop import Shop
 from tests.stage.site import Stage
 
-pytestmark = [
-    pytest.mark.timeout(3600),
-    pytest.mark.alone,
-    pytest.mark.disaster,
-    pytest.mark.nightly,
-    pytest.mark.usefixtures("nodes"),
-]
+pytestmark = [pytest.mark.timeout(3600), pytest.mark.alone, pytest.mark.pods, pytest.mark.usefixtures("shared_nodes")]
 
 
 def kubeconfig_of(**people: Person) -> str:

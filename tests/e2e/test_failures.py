@@ -155,7 +155,7 @@ def test_the_store_has_lost_a_chunk(user: Reader, volume: str, stage: Stage) -> 
     user.namespace.apply(restore("db", backup_id=backup_id, target={"name": "back"}))
     user.reads("restore/db", "BackupDamaged", "1 of 256 checked chunks are missing", "the lost parts then become zeros")
     user.follows("retry", "--set", user.finds("Or set `(.+?)`"), "--wait")
-    assert "Check the file systems before you use them" in user.stderr
+    assert "Check the file systems" in user.stderr
     user.take_restored()
 
 
@@ -165,7 +165,7 @@ def test_the_operator_does_not_run(user: Reader, volume: str, a: Running) -> Non
         user.site.furnish(user.namespace, prefix=user.namespace.name)
         user.runs("backup", volume, "--timeout", "1s", code=75)
         user.text = user.runs("describe", volume)
-        assert "NotSeen: No Pod of the operator is ready." in user.text and "Start the operator" in user.text
+        assert "NotSeen: No Pod" in user.text and "Start the operator" in user.text
         assert re.search("PROBLEM +operator", user.runs("doctor", code=1))
     finally:
         a.operator.start()

@@ -13,7 +13,7 @@ from tests.stage.cloud import Content
 from tests.stage.namespace import Namespace
 from tests.stage.site import backup
 
-pytestmark = pytest.mark.timeout(2400)
+pytestmark = [pytest.mark.timeout(2400), pytest.mark.nightly]
 
 
 def written_by_us(namespace: Namespace, name: str) -> set[str]:

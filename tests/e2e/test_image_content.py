@@ -6,10 +6,8 @@ see docs/reference/transports.md. The expected results were measured on this rig
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterator
 from dataclasses import dataclass
-from typing import Any
 
 import pytest
 
@@ -20,7 +18,7 @@ from tests.stage.disk_images import FORMATS, QEMU_FORMATS, head
 from tests.stage.namespace import Namespace, condition
 from tests.stage.site import Site, Stage, backup, restore
 
-pytestmark = pytest.mark.timeout(1800)
+pytestmark = [pytest.mark.timeout(1800), pytest.mark.nightly]
 
 REFUSED = {
     "a": {"qed": "UploadToImageFailed"},  # rbd: Raw is exact for all that Glance takes
@@ -37,19 +35,7 @@ REFUSED = {
 STUBBORN = {"a": {"qed"}, "b": {"vmdk", "vhdx", "vdi"}}
 """Of these Cinder 29 cannot delete what it has made: on rbd the volume is kept open by itself after
 Glance's refusal, on nfs `qemu-img commit` does not support what it takes the volume for. They would be
-leftovers in the tests beside, so they are for a rig of their own: CINDERBANK_NIGHTLY=1."""
-ALIKE = {"a": {"vmdk", "vhdx", "vdi", "vhd", "iso"}, "b": {"iso"}}
-"""These go the same way as qcow2 and gpt, so they run at night only."""
-
-
-def names_of(letter: str) -> list[str]:
-    nightly = os.environ.get("CINDERBANK_NIGHTLY") == "1"
-    return [name for name in FORMATS if nightly or name not in STUBBORN[letter] | ALIKE[letter]]
-
-
-def params(letter: str) -> list[Any]:
-    marks = {name: [pytest.mark.nightly] for name in STUBBORN[letter] | ALIKE[letter]}
-    return [pytest.param(name, marks=marks.get(name, [])) for name in FORMATS]
+leftovers in the tests beside, so this file runs last."""
 
 
 @dataclass
@@ -65,7 +51,7 @@ class Volumes:
 def _volumes(stage: Stage, a: Running, b: Running, letter: str) -> Iterator[Volumes]:
     scene = make_scene(stage, a, b, f"image-content-{letter}")
     site, here = (a.site, scene.at_a) if letter == "a" else (b.site, scene.at_b)
-    contents = {name: Content(size_gib=1, used_mib=0, head=head(name)) for name in names_of(letter)}
+    contents = {name: Content(size_gib=1, used_mib=0, head=head(name)) for name in FORMATS}
     ids = {name: site.make_volume(f"begins-with-{name}", it) for name, it in contents.items()}
     specs = {"incremental": "Full", "retryLimit": 1}
     here.apply(*[backup(n, source={"volumeID": ids[n]}, **specs) for n in ids])
@@ -84,12 +70,12 @@ def at_b(stage: Stage, a: Running, b: Running) -> Iterator[Volumes]:
     yield from _volumes(stage, a, b, "b")
 
 
-@pytest.mark.parametrize("name", params("a"))
+@pytest.mark.parametrize("name", FORMATS)
 def test_on_rbd(name: str, at_a: Volumes) -> None:
     same_bytes_or_refused(name, at_a)
 
 
-@pytest.mark.parametrize("name", params("b"))
+@pytest.mark.parametrize("name", FORMATS)
 def test_on_nfs(name: str, at_b: Volumes) -> None:
     same_bytes_or_refused(name, at_b)
 

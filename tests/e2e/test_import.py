@@ -14,8 +14,10 @@ from tests.stage.operator_process import ROOT
 MIB, GIB = 1 << 20, 1 << 30
 
 
-@pytest.mark.parametrize("letter", ["a", "b"])
-@pytest.mark.parametrize("size", [40 * MIB + 512, 9 * MIB + 123], ids=["whole sectors", "odd"])
+@pytest.mark.parametrize("letter", ["a", pytest.param("b", marks=pytest.mark.nightly)])
+@pytest.mark.parametrize(
+    "size", [pytest.param(40 * MIB + 512, marks=pytest.mark.nightly), 9 * MIB + 123], ids=["whole sectors", "odd"]
+)
 def test_an_import_that_is_no_whole_gib_becomes_a_bootable_volume_with_its_bytes(stage, tmp_path, letter, size):
     site, name = stage.site(letter), f"imported-{os.urandom(3).hex()}"
     variables = {"XDG_STATE_HOME": str(tmp_path), "KUBECONFIG": os.devnull, "PYTHONPATH": str(ROOT / "operator")}

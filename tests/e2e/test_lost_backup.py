@@ -13,7 +13,7 @@ from tests.stage.cloud import Content
 from tests.stage.namespace import condition
 from tests.stage.site import backup
 
-pytestmark = pytest.mark.timeout(1200)
+pytestmark = [pytest.mark.timeout(1200), pytest.mark.nightly]
 
 
 def test_a_volume_backup_is_ready_only_while_its_bank_has_it(stage, a, b):

@@ -2,10 +2,13 @@
 
 import json
 
+import pytest
+
 from tests.e2e.test_servers import typed
 from tests.stage.cloud import Content
 
 
+@pytest.mark.nightly
 def test_a_name_after_a_rollback(a, scene, tmp_path):
     here, cloud = scene.at_a, a.site.cloud
     old = cloud.make_volume("ledger", Content(size_gib=1, used_mib=1, seed=7))

@@ -8,6 +8,7 @@ from contextlib import suppress
 
 import pytest
 
+from cinderbank.backup.steps import Seal
 from cinderbank.kube.hooks import ANNOTATION
 from tests.e2e.test_pvcs import STORAGE_CLASS, bound, claim, gone_from_cinder
 from tests.stage import devices, image
@@ -29,15 +30,14 @@ HOOK = {
 
 
 @pytest.fixture
-def site(stage):
+def site(stage, shared_nodes):
     """Site A, whose operator is the Pod of deploy/cinderbank.yaml with the code of this tree."""
     found = stage.site("a")
-    with devices.nodes(stage):
-        yield found
-        system = found.namespace(OPERATOR_NAMESPACE)
-        with suppress(Refused):  # it may not have started
-            print(system.run("logs", DEPLOYMENT, "--tail=100"))
-        system.run("scale", DEPLOYMENT, "--replicas=0")
+    yield found
+    system = found.namespace(OPERATOR_NAMESPACE)
+    with suppress(Refused):  # it may not have started
+        print(system.run("logs", DEPLOYMENT, "--tail=100"))
+    system.run("scale", DEPLOYMENT, "--replicas=0")
 
 
 def start_operator(site, namespace):
@@ -87,7 +87,7 @@ def test_a_claim_in_use_is_frozen_backed_up_and_restored_through_devices(stage, 
     with person.running("logs", "backup/data", "--follow") as following:
         done = home.wait_phase("vbk", "data", "Completed", seconds=LIMIT_SECONDS)
         assert following.process.wait(LIMIT_SECONDS) == 0
-    assert re.search("  cinderbank-operator-.*Seal", following.log.read_text())
+    assert re.search(f"  cinderbank-operator-.*{Seal.__name__}", following.log.read_text())
     assert (done["status"]["transport"], condition(done, "Consistent")["status"]) == ("Device", "True")
     assert in_pod(home, "data", "cat /data/state") == "thawed"
 

@@ -247,6 +247,7 @@ def test_a_claim_is_replaced_reserved_and_filled_but_never_for_a_neighbour(
         gone_from_cinder(a.site, each)
 
 
+@pytest.mark.nightly
 def test_a_claim_that_waits_is_filled_and_only_what_is_ours_is_deleted(banked: Banked, b: Running) -> None:
     """One claim that was there before, one that the restore makes, and both objects deleted with Delete."""
     there = banked.scene.at_b

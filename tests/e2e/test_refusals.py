@@ -68,6 +68,7 @@ def test_unknown_volume(scene: Scene, a: Running) -> None:
     nothing_is_left(scene, a)
 
 
+@pytest.mark.nightly
 def test_ambiguous_name(scene: Scene, a: Running) -> None:
     ids = [a.site.cloud.make_blank_volume("twin", 1) for _ in range(2)]
     scene.at_a.apply(backup("twin", source={"volumeName": "twin"}))
@@ -78,6 +79,7 @@ def test_ambiguous_name(scene: Scene, a: Running) -> None:
         a.site.cloud.delete_volume(each)
 
 
+@pytest.mark.nightly
 def test_wrong_credentials_then_mended(scene: Scene, a: Running) -> None:
     volume_id = a.site.cloud.make_blank_volume("locked-out", 1)
     wrong = yaml.safe_load(a.site.cloud.clouds_yaml)
@@ -94,6 +96,7 @@ def test_wrong_credentials_then_mended(scene: Scene, a: Running) -> None:
     a.site.cloud.delete_volume(volume_id)
 
 
+@pytest.mark.nightly
 def test_bucket_missing(scene: Scene, a: Running) -> None:
     volume_id = a.site.cloud.make_blank_volume("no-bucket", 1)
     scene.at_a.apply(a.site.bank("nowhere", prefix="x", bucket="no-such-bucket"))
@@ -106,6 +109,7 @@ def test_bucket_missing(scene: Scene, a: Running) -> None:
     a.site.cloud.delete_volume(volume_id)
 
 
+@pytest.mark.nightly
 def test_bank_unreachable(scene: Scene, a: Running) -> None:
     volume_id = a.site.cloud.make_blank_volume("far-bank", 1)
     scene.at_a.apply(a.site.bank("far", prefix="x", endpoint="http://127.0.0.1:9"))
@@ -129,6 +133,7 @@ def quota(stage: Stage, letter: str, project_id: str, **limits: int) -> Iterator
         admin.put(f"/os-quota-sets/{project_id}", json={"quota_set": kept})
 
 
+@pytest.mark.nightly
 def test_quota_exceeded_then_raised(scene: Scene, a: Running, stage: Stage) -> None:
     cloud = a.site.cloud
     volume_id = cloud.make_blank_volume("over-quota", 1)
@@ -143,6 +148,7 @@ def test_quota_exceeded_then_raised(scene: Scene, a: Running, stage: Stage) -> N
 
 
 @pytest.mark.alone
+@pytest.mark.nightly
 def test_larger_than_the_image_size_cap(scene: Scene, a: Running, stage: Stage) -> None:
     volume_id = a.site.cloud.make_blank_volume("too-large", 1)
     glance = stage.rig.site("a")

@@ -18,7 +18,7 @@ from tests.stage.gate import LIMIT_SECONDS, Gate, Hold
 from tests.stage.namespace import Object, condition, phase_of
 from tests.stage.site import Stage, backup, restore
 
-pytestmark = pytest.mark.timeout(2400)
+pytestmark = [pytest.mark.timeout(2400), pytest.mark.nightly]
 
 NAMES = ("unpinned", "early", "late")
 

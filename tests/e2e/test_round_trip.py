@@ -15,7 +15,7 @@ from tests.stage.namespace import Namespace, condition
 from tests.stage.site import Site, Stage, backup, restore
 from tests.stage.transfer_memory import TransferMemory
 
-pytestmark = pytest.mark.timeout(2400)
+pytestmark = [pytest.mark.timeout(2400), pytest.mark.nightly]
 
 
 @dataclass(frozen=True)

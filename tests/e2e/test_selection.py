@@ -13,7 +13,7 @@ from tests.stage.cloud import Content
 from tests.stage.namespace import condition
 from tests.stage.site import Stage, backup, restore
 
-pytestmark = pytest.mark.timeout(2400)
+pytestmark = [pytest.mark.timeout(2400), pytest.mark.nightly]
 
 IMAGE_METADATA = {"os_type": "linux", "hw_disk_bus": "scsi", "min_ram": "512"}
 DESCRIPTION = "the shop's books; every year"

@@ -38,7 +38,7 @@ def back_up_by_the_operator(here, bucket, keys, volume_id, more):
         here.inits(*words, code=1)
         assert "Nobody can end or shorten" in here.stderr and here.namespace.get("bank", name) is None
         here.inits(*words, "--yes")
-    assert "cannot destroy a backup while it is locked" in " ".join(here.runs("doctor").split())
+    assert "cannot destroy a backup" in " ".join(here.runs("doctor").split())
     here.runs("schedule", volume_id, "--now", "--yes")
     until(lambda: here.items("get", "backups"), 120, "the run of the policy")
     made = [

@@ -21,7 +21,7 @@ from tests.stage.operator_process import OperatorProcess
 from tests.stage.site import Site, backup, restore
 from tests.stage.stand_in_node import node_for_jobs
 
-pytestmark = pytest.mark.timeout(2400)
+pytestmark = [pytest.mark.timeout(2400), pytest.mark.nightly]
 
 CONTENT = Content(size_gib=2, used_mib=1150, seed=23, random_bytes=4096)
 STORED_BEFORE_THE_KILL = 1100

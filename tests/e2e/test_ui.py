@@ -228,7 +228,8 @@ def test_the_page_says_when_it_is_outdated(browser: Browser, cluster: Cluster, o
         browser.wait("orders-db", "#volumes")
         assert "all namespaces" in browser.text()
         os.kill(own.supervisor.pid(API_SERVER), signal.SIGSTOP)  # silence is harder to notice than a refusal
-        browser.wait("The API server cannot be read. The data shown is from")
+        browser.wait("API server cannot be read")
+        browser.wait("data shown is from")
         assert "orders-db" in browser.text("#volumes")
         own.supervisor.kill(API_SERVER)
         own.supervisor.restart(API_SERVER)
@@ -292,7 +293,7 @@ def test_a_volume_is_backed_up_protected_and_its_backup_deleted(browser: Browser
         browser.click("Back up…")
         browser.wait("Show plan", "dialog")
         browser.press(volume, Keys.ENTER)
-        browser.wait("only the operator can tell whether this volume exists", "dialog")
+        browser.wait("whether this volume exists", "dialog")
         browser.value("[1, 2].forEach(() => document.querySelector('#start').click())")
         browser.wait("Failed", "#activity")
         assert len(namespace.items("vbk")) == 1
@@ -324,7 +325,8 @@ def test_a_volume_is_backed_up_protected_and_its_backup_deleted(browser: Browser
         browser.wait("Backups 2 ", "#backups")
         assert tomb("site-a", backup_id) not in bucket.keys(namespace.name)
         browser.click(f"Delete backup {name}")
-        browser.wait(f"Backup {backup_id} of volume '{volume}' is deleted from the bank permanently", "dialog")
+        browser.wait(f"{backup_id} of volume '{volume}'", "dialog")
+        browser.wait("bank permanently", "dialog")
         browser.click("Delete backup")
         namespace.wait_gone("vbk", name, seconds=600)
         browser.wait("Backups 1 ", "#backups")

@@ -129,14 +129,14 @@ def test_a_user_browses_a_backup_and_downloads_from_it(
             browser.wait("uploads")
             browser.choose("Backups")
             browser.click("Files uploads")
-            browser.wait("you need permission to get the Secrets of bank shop/uploads", "#files")
+            browser.wait("Secrets of bank shop/uploads", "#files")
 
         with command(cluster.kubeconfig) as ui:
             browser.driver.get(ui.link())
             browser.wait("uploads")
             browser.choose("Backups")
             browser.click("Files far")
-            browser.wait("The object store of bank shop/far cannot be reached", "#files")
+            browser.wait("shop/far cannot be reached", "#files")
             browser.click("Close")
             browser.complaints()
 

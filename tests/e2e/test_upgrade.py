@@ -11,16 +11,19 @@ from tests.stage.installation import SECONDS, Installation
 from tests.stage.namespace import GROUP, Refused, condition
 from tests.stage.releases import RELEASES, stored, unpack
 
-pytestmark = [pytest.mark.nightly, pytest.mark.alone, pytest.mark.timeout(2400)]
+pytestmark = [pytest.mark.alone, pytest.mark.timeout(2400)]
 
 
 @pytest.mark.parametrize("release", RELEASES)
+@pytest.mark.nightly
 def test_the_samples_complete(stage, release):
     with Installation(stage.site("a"), release) as found:
         found.complete_samples()
 
 
-@pytest.mark.parametrize("release", RELEASES)
+@pytest.mark.parametrize(
+    "release", [*(pytest.param(each, marks=pytest.mark.nightly) for each in RELEASES[:-1]), RELEASES[-1]]
+)
 def test_the_operator_is_replaced_during_a_backup_a_restore_and_a_run(stage, gate, tmp_path, release):
     site = stage.site("a")
     with Installation(site, release) as found:
@@ -54,6 +57,7 @@ def test_the_operator_is_replaced_during_a_backup_a_restore_and_a_run(stage, gat
 
 
 @pytest.mark.parametrize("release", RELEASES[3:])
+@pytest.mark.nightly
 def test_the_operator_is_replaced_during_an_update_of_a_standby(stage, gate, tmp_path, release):
     site = stage.site("a")
     with Installation(site, release) as found:
@@ -83,6 +87,7 @@ def test_the_operator_is_replaced_during_an_update_of_a_standby(stage, gate, tmp
         until(lambda: not site.cloud.temporaries(), SECONDS, "the end of all temporary resources")
 
 
+@pytest.mark.nightly
 def test_lost_ranges_of_the_first_release_are_kept_and_their_object_can_be_applied_to(stage, tmp_path):
     salvage = [each for each in stored("40f5e9e", "runs") if each["scenario"] == "salvage"][-1]["object"]
     body = {"apiVersion": GROUP, "kind": "VolumeRestore", "metadata": {"name": "salvage"}, "spec": salvage["spec"]}
@@ -128,6 +133,7 @@ def group(stage):
     admin.delete(f"/group_types/{type_id}", microversion="3.11")
 
 
+@pytest.mark.nightly
 def test_a_run_of_a_group_with_copies_is_taken_over(stage, gate, tmp_path, group):
     site = stage.site("a")
     with Installation(site, "40f5e9e") as found:

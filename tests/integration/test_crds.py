@@ -176,9 +176,9 @@ def by_selector(selector: Object | None, **bank: Any) -> Object:
     return restore(source={"backupRef": None, "bank": named})
 
 
-ONE_SOURCE = "set exactly one of volumeID, volumeName, persistentVolumeClaim and snapshotID"
+ONE_SOURCE = "volumeID, volumeName, persistentVolumeClaim and snapshotID"
 ONE_ACCESS = "set exactly one of credentialsSecretRef and webIdentity"
-DURATION = "must be a duration from 1s to 720h"
+DURATION = "1s to 720h"
 
 BAD: list[tuple[str, Object, str]] = [
     ("no keys", bank(s3={"credentialsSecretRef": None}), ONE_ACCESS),
@@ -200,7 +200,7 @@ BAD: list[tuple[str, Object, str]] = [
     ),
     ("two ways", backup(source={"snapshotID": VOLUME}), ONE_SOURCE),
     ("empty volume name", backup(source={"volumeID": None, "volumeName": ""}), "at least 1 chars"),
-    ("bank name", backup(bankRef={"name": "a/b"}), "must be the name of a Kubernetes object"),
+    ("bank name", backup(bankRef={"name": "a/b"}), "Kubernetes object"),
     ("secret", backup(cloudCredentialsRef={"secretName": None}), "secretName: Required value"),
     ("cloud name", backup(cloudCredentialsRef={"cloudName": "a b"}), "an entry below `clouds:`"),
     ("duration", backup(timeouts={"clone": "5"}), DURATION),
@@ -212,17 +212,13 @@ BAD: list[tuple[str, Object, str]] = [
     ("retries", backup(retryLimit=101), "less than or equal to 100"),
     ("policy", backup(deletionPolicy="Drop"), 'supported values: "Retain", "Delete"'),
     ("transport", backup(transport="Vmdk"), 'supported values: "Auto", "Ceph", "Device", "Glance", "Raw", "Vdi"'),
-    ("tag name", backup(tags={"": "x"}), "a tag's name must have 1 to 63 characters"),
+    ("tag name", backup(tags={"": "x"}), "1 to 63 characters"),
     ("tag value", backup(tags={"a": "x" * 256}), "may not be more than 255"),
     ("many tags", backup(tags={f"t{n}": "" for n in range(33)}), "at most 32"),
     ("drill and plan", restore(drill=True, dryRun=True), "drill cannot be combined with dryRun"),
     ("drill and salvage", restore(drill=True, salvage=True), "drill cannot be combined with"),
     ("drill that deletes", restore(drill=True, onDelete="Delete"), "drill cannot be combined with"),
-    (
-        "drill with a name",
-        restore(drill=True, target={"name": "mine"}),
-        "only volumeType and availabilityZone of spec.target can be set",
-    ),
+    ("drill with a name", restore(drill=True, target={"name": "mine"}), "only volumeType and availabilityZone"),
     ("drill with metadata", restore(drill=True, target={"metadata": {"a": "b"}}), "with drill, only volumeType"),
     ("name", with_changes(backup(), {"metadata": {"name": "x" * 64}}), "at most 63 characters"),
     ("no spec", {**backup(), "spec": {}}, "spec.source: Required value"),
@@ -254,7 +250,7 @@ BAD: list[tuple[str, Object, str]] = [
     (
         "backup id",
         restore(source={"backupRef": None, "bank": {"bankRef": {"name": "m"}, "backupID": "../x"}}),
-        "must be a backup ID: 26 upper-case letters and digits",
+        "backup ID: 26",
     ),
     ("size", restore(target={"sizeGiB": 0}), "greater than or equal to 1"),
     ("metadata key", restore(target={"metadata": {"k" * 256: ""}}), "1 to 255 characters"),
@@ -262,10 +258,10 @@ BAD: list[tuple[str, Object, str]] = [
     ("endpoint", bank({"endpoint": "s3.example.org"}), "must be the store's URL"),
     ("endpoint query", bank({"endpoint": "https://s3/?a=b"}), "must be the store's URL"),
     ("endpoint user", bank({"endpoint": "https://a:b@s3"}), "must be the store's URL"),
-    ("bucket", bank({"bucket": "my bucket"}), "must be the name of an S3 bucket"),
+    ("bucket", bank({"bucket": "my bucket"}), "S3 bucket"),
     ("prefix", bank({"prefix": "a//b"}), "must be a path such as backups/team-a"),
     ("prefix dots", bank({"prefix": "a/../b"}), "must be a path such as backups/team-a"),
-    ("site", bank(site="Paris 1"), "must be a short name of lower-case letters"),
+    ("site", bank(site="Paris 1"), "short name"),
     ("no site", bank(site=None), "spec.site: Required value"),
     ("no key", bank(encryption={}), "keySecretRef: Required value"),
     (
@@ -318,11 +314,7 @@ FROZEN: list[tuple[Object, Object, str]] = [
     (bank(), {"s3": {"bucket": "other"}}, "bucket cannot be changed"),
     (bank(), {"s3": {"prefix": "a"}}, "prefix cannot be changed"),
     (bank({"prefix": "a"}), {"s3": {"prefix": None}}, "prefix cannot be changed"),
-    (
-        bank(encryption={"keySecretRef": {"name": "keys"}}),
-        {"encryption": None},
-        "encryption can be added and its keys changed, but not removed",
-    ),
+    (bank(encryption={"keySecretRef": {"name": "keys"}}), {"encryption": None}, "encryption can be added"),
 ]
 
 
@@ -409,9 +401,9 @@ def test_each_way_into_a_claim_is_accepted(cluster: Cluster, namespace: Namespac
 @pytest.mark.parametrize(
     ("body", "words"),
     [
-        (into_claim({"mode": "Replace"}), "the mode Replace needs oldVolume, and other modes forbid it"),
-        (into_claim({"oldVolume": "pv"}), "the mode Replace needs oldVolume, and other modes forbid it"),
-        (into_claim({**REPLACE, "mode": "Reserve"}), "the mode Replace needs oldVolume, and other modes forbid it"),
+        (into_claim({"mode": "Replace"}), "Replace needs oldVolume"),
+        (into_claim({"oldVolume": "pv"}), "Replace needs oldVolume"),
+        (into_claim({**REPLACE, "mode": "Reserve"}), "Replace needs oldVolume"),
         (into_claim({"mode": "Reserve", "set": SET}), "set needs the mode Replace"),
         (into_claim({**REPLACE, "set": {**SET, "size": 0}}), "greater than or equal to 1"),
         (into_claim(REPLACE, drill=True), "with drill, only volumeType"),

@@ -1,4 +1,4 @@
-"""Installs programs from conda-forge: Kubernetes, etcd, MinIO, SeaweedFS, Helm, Go and MySQL.
+"""Installs programs from conda-forge: Kubernetes, etcd, MinIO, SeaweedFS, Helm, Go, MySQL and actionlint.
 
 Promise: `install(requirement, cache)` returns a folder with the binaries of exactly the pinned version; a killed
 install leaves nothing that a later call would take for one. Nothing but Python is needed: py-rattler, a library of
@@ -30,6 +30,7 @@ MINIO = "minio-server==2025.01.20.14.49.07"
 SEAWEEDFS = "seaweedfs==4.18"
 HELM = "kubernetes-helm==4.2.0"
 GO = "go==1.26.3"
+ACTIONLINT = "actionlint==1.7.12"
 MYSQL = "mysql==9.6.0"
 
 

@@ -12,7 +12,7 @@ from tests.rig.rig import Rig, RigIsDown
 
 def missing(what: str) -> NoReturn:
     """Ends the test."""
-    if os.environ.get("CINDERBANK_RING_REQUIRED") == "1":
+    if os.environ.get("CINDERBANK_NO_SKIPS") == "1":
         pytest.fail(what)
     pytest.skip(what)
 

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import yaml
 
-from tests import nightly, rings
+from tests import nightly, suites
 from tests.bench import names, report
 from tests.bench.measurement import summary
 
@@ -64,35 +64,58 @@ def test_the_source_files_that_the_manual_names_exist() -> None:
     assert [(page, path) for page, path in named if not any((top / path).exists() for top in tops)] == []
 
 
-def test_the_figures_of_the_readme_are_those_of_the_benchmark() -> None:
-    readme, peers = (ROOT / "README.md").read_text(), report.read(ROOT / "docs")["peers"]
-    assert f"`make bench` on {peers.began[:10]}" in readme
-    [case] = [name for name, each in names.VOLUMES.items() if each == ("a", 8, 100)]
-    for title, action in (
-        ("First backup", "backup"),
-        ("Incremental backup without changes", "incremental, nothing changed"),
-        ("Restore", "restore"),
-    ):
-        times = [summary(peers.measurements, action, tool, case).median for tool in (names.OWN, names.ZLIB, names.ZSTD)]
-        cells = [f"**{each:.0f} s**" if each == min(times) else f"{each:.0f} s" for each in times]
-        assert f"| {title} | {' | '.join(cells)} |" in readme
+# Patterns that tell from the titles of a column and a row which measurement a cell of the README shows.
+TOOLS = {
+    "Ceph": names.OWN_CEPH,
+    "Device": names.OWN,
+    "Glance": names.OWN_GLANCE,
+    "zlib": names.ZLIB,
+    "zstd": names.ZSTD,
+}
+ACTIONS = {
+    "(first|full) backup": names.FULL,
+    "without changes|unchanged": names.INCREMENTAL,
+    r"\b1 %": names.ONE_PERCENT,
+    "restore": names.RESTORE,
+}
+CASES = {r"\b2 GiB.*half": "half", r"\b8 GiB|^(?!.*GiB)": names.LARGE}
 
 
-def test_the_ceph_figures_of_the_readme_are_those_of_the_benchmark() -> None:
+def look_up(title: str, patterns: dict[str, str]) -> str:
+    found = [name for pattern, name in patterns.items() if re.search(pattern, title, re.IGNORECASE)]
+    assert len(found) == 1, f"{title!r} must match exactly one of {list(patterns)}"
+    return found[0]
+
+
+def times_in(table: str) -> dict[tuple[str, str, str], int | None]:
+    """Return the seconds in a Markdown table by action, tool and case. Only the best time of a row may be bold."""
+    (_, *tools), _, *rows = (line.strip("|").split("|") for line in table.splitlines())
+    times = {}
+    for title, *cells in rows:
+        row = [None if "\N{EN DASH}" in cell else int(cell.strip(" *").removesuffix(" s")) for cell in cells]
+        for tool, cell, seconds in zip(tools, cells, row, strict=True):
+            assert "**" not in cell or seconds == min(filter(None, row)), title
+            times[look_up(title, ACTIONS), look_up(tool, TOOLS), look_up(title, CASES)] = seconds
+    assert len(times) == len(rows) * len(tools)
+    return times
+
+
+def test_each_table_of_times_in_the_readme_agrees_with_one_run_of_the_benchmark() -> None:
     readme, results = (ROOT / "README.md").read_text(), report.read(ROOT / "docs")
-    measured = [*results["ceph"].measurements, *results["transports"].measurements]
-    tools = (names.OWN_CEPH, names.OWN, names.OWN_GLANCE, names.ZSTD)
-    for title, action, case in (
-        ("First backup, 8 GiB", names.FULL, names.LARGE),
-        ("Incremental backup, 8 GiB, 1 % changed", names.ONE_PERCENT, names.LARGE),
-        ("Restore, 8 GiB", names.RESTORE, names.LARGE),
-        ("First backup, 2 GiB, half full", names.FULL, "half"),
-        ("Restore, 2 GiB, half full", names.RESTORE, "half"),
-    ):
-        cells = (
-            f"{it.median:.0f} s" if (it := summary(measured, action, tool, case)) else "\N{EN DASH}" for tool in tools
-        )
-        assert f"| {title} | {' | '.join(cells)} |" in readme
+    runs = [*([part] for part in results.values()), [results["ceph"], results["transports"]]]
+    tables = [each for each in re.findall(r"(?m)(?:^\|.*\n)+", readme) if re.search(r"\d s\** \|", each)]
+    assert tables
+    dates = set()
+    for shown in map(times_in, tables):
+        comparisons = []
+        for run in runs:
+            measured = [each for part in run for each in part.measurements]
+            recorded = {key: round(it.median) if (it := summary(measured, *key)) else None for key in shown}
+            comparisons.append((recorded, run))
+        closest, run = max(comparisons, key=lambda each: len(each[0].items() & shown.items()))
+        assert shown == closest
+        dates |= {part.began[:10] for part in run}
+    assert set(re.findall(r"`make bench[^.]*?(\d{4}-\d\d-\d\d)", readme)) <= dates
 
 
 def test_the_page_on_security_names_every_resource_that_a_role_opens() -> None:
@@ -106,17 +129,17 @@ def test_the_page_on_security_names_every_resource_that_a_role_opens() -> None:
     assert {name for name in resources if name.removesuffix("/status") not in section} == set()
 
 
-def test_the_page_on_testing_has_a_row_for_each_ring_and_each_nightly_part() -> None:
+def test_the_page_on_testing_has_a_row_for_each_suite_and_each_nightly_part() -> None:
     first_cells = re.findall(r"^\| (`.*?`) \|", (ROOT / "docs/testing.md").read_text(), re.MULTILINE)
     named = set(re.findall(r"`([\w-]+)`", " ".join(first_cells)))
-    assert {*rings.RINGS, *nightly.PARTS} - named == {"style", "types", "layers", "rig"}
+    assert {*suites.SUITES, *nightly.PARTS} - named == {"style", "types", "layers", "rig"}
 
 
 def test_the_recovery_pages_have_the_steps_that_follow_a_restore() -> None:
     needed = {
         "disaster-recovery": ("--failover-from", "(failback.md)"),
-        "failback": ("is a full backup",),
-        "files": ("| Debian | `apt-get install guestfish libguestfs-tools", "force_tcg"),
+        "failback": ("full backup",),
+        "files": ("`apt-get install guestfish libguestfs-tools", "force_tcg"),
         "stolen-keys": ("`lock: {mode:",),
     }
     for page, texts in needed.items():

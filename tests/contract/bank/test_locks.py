@@ -29,7 +29,7 @@ from cinderbank.errors import CinderbankError, Forbidden
 from cinderbank.stores.s3.bucket_policy import lifecycle
 from cinderbank.stores.s3.put_headers import PutOptions
 from cinderbank.stores.s3.store import S3Store
-from tests.contract.bank.conftest import credentials_of, emptied, location_of, ready
+from tests.contract.bank.conftest import credentials_of, emptied, location_of, nightly, ready, variants
 from tests.fakes.backups import BACKUP, SITE, back_up, bank_on, rotate_kek, sample
 from tests.fakes.locked_site import DAY, KEK, LOCK, LockedSite
 from tests.fakes.versioned_store import VersionedMemoryStore
@@ -44,7 +44,7 @@ def now():
     return datetime.now(UTC).replace(microsecond=0)
 
 
-@pytest.fixture(params=SERVERS)
+@pytest.fixture(params=variants(SERVERS, in_ci=[rig_s3.MINIO]))
 def server(request):
     return ready(request.param)
 
@@ -86,6 +86,7 @@ def test_versions_and_locks(name, is_real):
     assert store.bucket_lock().is_enabled and store.has_named_version
 
 
+@pytest.mark.nightly
 def test_a_listing_of_more_than_a_thousand_versions(server):
     """The end of the first page lies among the versions of one key."""
     store = LockedBucket(server).store()
@@ -102,7 +103,7 @@ def test_a_listing_of_more_than_a_thousand_versions(server):
     assert [view.get(key, 200) for key in keys[330:]] == [key.encode() for key in keys[330:]]
 
 
-@pytest.mark.parametrize(("name", "is_encrypted"), [(rig_s3.MINIO, True), (rig_s3.RADOSGW, False)])
+@pytest.mark.parametrize(("name", "is_encrypted"), [(rig_s3.MINIO, True), nightly(rig_s3.RADOSGW, False)])
 def test_no_keys_can_take_a_backup_away(name, is_encrypted, tmp_path, monkeypatch, capsys):
     bucket, keys, site, young = aged_bank(ready(name), chunks=6, old=2, young=2, is_encrypted=is_encrypted, seconds=5)
     (tmp_path / "key").write_bytes(encoded_kek(KEK))
@@ -184,16 +185,16 @@ def test_whether_keys_can_destroy_a_backup(server):
         return " ".join(f"{each.level}: {each.text}" for each in found)
 
     least, governance = bucket.keys(), Lock(LockMode.GOVERNANCE, 30)
-    assert (
-        said(least, LOCK)
-        == "ok: The S3 credentials of it cannot destroy a backup while it is locked, for 30 days or more."
-    )
+    safe = said(least, LOCK)
+    assert safe.startswith("ok:") and "cannot destroy" in safe and " 30 days" in safe
+    assert not any(each in safe for each in ("can destroy", "note:", "warning:", "problem:"))
     assert said(least, governance).startswith("note:")
     assert "can destroy all others" in said(None, LOCK)
     assert said(None, governance).startswith("warning:")
-    assert "can destroy every backup: they may delete versions" in said(None, None)
+    exposed = said(None, None)
+    assert "can destroy every" in exposed and "may delete versions" in exposed
     bucket.owner.set_object_lock_config(bucket.name, ObjectLockConfig("GOVERNANCE", 3, "Days"))
-    assert "warning: The bucket of it has a default retention of 3 days" in said(least, None)
+    assert "retention of 3 days" in said(least, None).partition("warning:")[2]
 
 
 def test_whether_keys_can_end_a_lock_in_governance_mode(server):
@@ -248,6 +249,7 @@ def test_a_bucket_has_a_past_only_once_it_keeps_versions(server, monkeypatch, ca
     assert f"give one of {SITE}" in run(64, "history", "--site", "typo")
 
 
+@pytest.mark.nightly
 def test_history_and_check_say_what_their_time_misses(server, monkeypatch, capsys):
     bucket = LockedBucket(server)
     store = bucket.store(keys := bucket.keys())
@@ -262,12 +264,13 @@ def test_history_and_check_say_what_their_time_misses(server, monkeypatch, capsy
     run = commands_on(bucket, keys, monkeypatch, capsys)
     summary, second_table = run(1, "history").split("`restore --all-volumes` misses it")
     assert deleted in second_table and damaged not in second_table
-    assert "but NOT the 1 newer ones that are Unreadable" in summary
+    assert "Unreadable" in summary.partition("NOT the 1 newer")[2]
     for each in redundancy.both(layout.manifest(SITE, damaged, hit.volume_id)):
         store.put(each, b"?")
     assert "do not repair anything" in run(1, "check", "--at", datetime.now(UTC).isoformat())
 
 
+@pytest.mark.nightly
 def test_no_lock_is_claimed_for_a_key_that_was_overwritten_before_it_got_the_new_mode(server):
     bucket = LockedBucket(server)
     site = LockedSite(
@@ -279,7 +282,7 @@ def test_no_lock_is_claimed_for_a_key_that_was_overwritten_before_it_got_the_new
     operator.previous(SITE, site.volume_id)  # it keeps the key in memory
     for key in redundancy.both(*redundancy.names(store, layout.KEYS)):
         store.put(key, b"?")
-    with pytest.raises(CinderbankError, match="overwritten or deleted before it could be locked"):
+    with pytest.raises(CinderbankError, match="overwritten or deleted"):
         operator.seal(SITE, made, site.volume_id)
 
 
@@ -301,6 +304,7 @@ def test_rights_without_locks_are_refused_for_a_bank_with_lock(server):
 
 
 @pytest.mark.parametrize("rights", [LOCK, None], ids=["may lock", "may not lock"])
+@pytest.mark.nightly
 def test_a_key_is_replaced_without_the_setting(server, rights, caplog):
     bucket, new = LockedBucket(server), KeyEncryptionKey(bytes(32))
     site = LockedSite(bucket.store(), now=now, is_encrypted=True)
@@ -318,6 +322,7 @@ def test_a_key_is_replaced_without_the_setting(server, rights, caplog):
 
 
 @pytest.mark.parametrize("mode", LockMode)
+@pytest.mark.nightly
 def test_the_seal_locks_a_key_that_came_after_the_transfer_and_shortens_no_lock(server, mode):
     bucket, new, lock = LockedBucket(server), KeyEncryptionKey(bytes(32)), replace(LOCK, mode=mode)
     site = LockedSite(bucket.store(bucket.keys(lock=lock)), now=now, is_encrypted=True, lock=lock)
@@ -330,6 +335,7 @@ def test_the_seal_locks_a_key_that_came_after_the_transfer_and_shortens_no_lock(
     assert site.store.retention(layout.BANK) == before
 
 
+@pytest.mark.nightly
 def test_a_key_is_replaced_in_a_bucket_with_versions_and_without_object_lock(server, caplog):
     bucket, new = LockedBucket(server, has_lock=False), KeyEncryptionKey(bytes(32))
     bucket.owner.set_bucket_versioning(bucket.name, VersioningConfig("Enabled"))

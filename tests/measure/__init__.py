@@ -1,0 +1,1 @@
+"""`make measure-tests`: chooses the test files of `make test` by their CPU time and coverage."""
