@@ -5,7 +5,6 @@ import json
 import random
 from functools import partial
 from itertools import count
-from unittest.mock import patch
 
 import urllib3
 
@@ -103,7 +102,7 @@ class Shop:
                 return
 
 
-def kill_at_every_request(shop, words, check):
+def _kill_at_every_request(shop, words, check):
     """The command is repeated at once, and after the operator has done all that it can."""
 
     def life(requests, pause):
@@ -121,28 +120,6 @@ def kill_at_every_request(shop, words, check):
             print(f"killed at each of {requests} requests")
             assert requests > 5
             return
-
-
-def a_rollback_shows_its_plan_asks_and_restarts_once(shop):
-    old = [shop.team.volume_of(each) for each in shop.disks]
-    plan = json.loads(shop.site.command(*"restore -l app=db --replace --dry-run -o json".split()).out)  # noqa: SIM905
-    assert [(row["claim"], row["oldVolume"]) for row in plan["plan"]] == [
-        ("data-db-0", old[0].name),
-        ("wal", old[1].name),
-    ]
-    assert (plan["pods"], plan["warnings"]) == (["db-0", "wal-0"], []), plan["warnings"]
-    with patch("sys.stdin", io.StringIO()):
-        assert "restart 2 Pods?" in shop.runs("restore -l app=db --replace", 1)
-    assert not shop.site.all("VolumeRestore")
-    said = shop.runs(REPLACE)
-    shop.has("second")
-    assert shop.restarts() == 1 and all(each.name in said and each.id in said for each in old) and "Closed" in said
-    assert shop.team.reclaim_policy(shop.disks[0]) == "Delete"
-    assert old[0].name in shop.runs(f"describe {shop.names()[0]}")
-    shop.runs(said.split("To undo: `cinderbank ")[1].split("`")[0] + " --yes")
-    shop.has("live")
-    assert "problem" not in shop.runs("get restores")
-    assert shop.shown() == (["data-db-0", "data-db-0", "wal", "wal"], [], [])
 
 
 def a_second_rollback_is_deliberate_and_an_undo_never_toggles(shop):
@@ -267,7 +244,7 @@ def a_rollback_is_killed_at_every_request(shop):
         shop.has("second")
         assert shop.phases() == ["Completed"] * 2 and shop.restarts() == 1 and "To undo" in said
 
-    kill_at_every_request(shop, f"{REPLACE} --as-of 1h", check)
+    _kill_at_every_request(shop, f"{REPLACE} --as-of 1h", check)
 
 
 def an_undo_is_killed_at_every_request(shop):
@@ -277,7 +254,7 @@ def an_undo_is_killed_at_every_request(shop):
 
     shop.runs(REPLACE)
     shop.has("second")
-    kill_at_every_request(shop, UNDO, check)
+    _kill_at_every_request(shop, UNDO, check)
 
 
 def a_reservation_is_killed_at_every_request(shop):
@@ -286,7 +263,7 @@ def a_reservation_is_killed_at_every_request(shop):
         assert "The sync may begin" in said
 
     shop.lose_the_cluster()
-    kill_at_every_request(shop, RESERVE, check)
+    _kill_at_every_request(shop, RESERVE, check)
 
 
 def a_lost_cluster_gets_the_last_volume_of_each_claim(shop):

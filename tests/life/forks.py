@@ -12,11 +12,11 @@ def in_fork(work):
     reading, writing = os.pipe()
     if not (child := os.fork()):
         try:
-            answer = {"result": work()}
+            answer = json.dumps({"result": work()})  # also fails for a generator, whose body has not run
         except BaseException:
-            answer = {"error": traceback.format_exc()}
+            answer = json.dumps({"error": traceback.format_exc()})
         with open(writing, "w") as pipe:
-            json.dump(answer, pipe)
+            pipe.write(answer)
         sys.stdout.flush()
         os._exit(0)
     os.close(writing)

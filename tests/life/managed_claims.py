@@ -12,7 +12,7 @@ from cinderbank.lineage import CLAIM_METADATA_TAG, CLAIM_NAME_TAG, CLAIM_NAMESPA
 from cinderbank.ports.jobs import BackupTransfer
 from cinderbank.runs.pvc.creator import CONTROLLED_TAG, MANAGED_BY, MANAGER_TAG, OWNER_TAG
 from tests.life.claim_commands import RESERVE as RUNBOOK
-from tests.life.claim_commands import kill_at_every_request
+from tests.life.claim_commands import _kill_at_every_request
 from tests.life.clock import HOUR, MINUTE
 from tests.life.control_plane import PODS
 from tests.life.site import Site
@@ -222,4 +222,4 @@ def the_runbook_is_killed_at_every_request(scene):
         scene.offers({"pg-1": CNPG, "pg-2": CNPG})
 
     scene.lose({"pg-1": CNPG, "pg-2": CNPG, "files": HELM})
-    kill_at_every_request(scene, RUNBOOK, check)
+    _kill_at_every_request(scene, RUNBOOK, check)

@@ -18,7 +18,7 @@ KEEP_ONE = dict.fromkeys(("keepDaily", "keepWeekly", "keepMonthly")) | {"keepLas
 FILES = {"source": {"volumeName": "files"}, "deletionPolicy": "Delete", **PLACES}
 
 
-def begin(scene, *, records_owner=True):
+def _begin(scene, *, records_owner=True):
     """Leaves one policy, which has made one backup of each of two volumes, and a VolumeBackup `manual`."""
     for app in ("db", "web"):
         scene.kube.remove(object_path("VolumeBackupPolicy", "team", app))
@@ -40,13 +40,13 @@ def _copy_of(scene):
     return copy
 
 
-def retention_of(site):
+def _retention_of(site):
     return VolumeBackupPolicy(site.kube.get(object_path("VolumeBackupPolicy", "team", "nightly"))).condition(
         "RetentionApplied"
     )
 
 
-def command(site, words, operator_late_seconds=0):
+def _command(site, words, operator_late_seconds=0):
     def sleep(seconds):
         (site.clock.advance if site.clock.seconds < works_at else site.run)(seconds)
         site.clock.on_sleep = sleep
@@ -56,7 +56,7 @@ def command(site, words, operator_late_seconds=0):
     return site.command(*words.split())
 
 
-def apply_the_bank_again(scene, site, /, **changes):
+def _apply_the_bank_again(scene, site, /, **changes):
     manifest = scene.manifest("BackupBank", "main")
     site.kube.remove(path := object_path("BackupBank", "team", "main"))
     metadata = {"namespace": "team", "name": "main"}
@@ -69,7 +69,7 @@ def _hold_all(scene):
 
 
 def a_copy_deletes_only_its_own(scene, **options):
-    before = begin(scene, **options)
+    before = _begin(scene, **options)
     copy = _copy_of(scene)
     _hold_all(scene)
     copy.change("VolumeBackupPolicy", "nightly", retention={"adopt": "Prune"})
@@ -79,20 +79,20 @@ def a_copy_deletes_only_its_own(scene, **options):
     events = copy.operator._context.events._waiting.queue  # no thread writes them here
     [said] = [each["note"] for each in events if each["reason"] == "NotOwner"]
     assert "stays in the bank" in said and "another cluster" in said
-    assert retention_of(copy).reason == "NotOwner" and "another cluster" in retention_of(copy).message
+    assert _retention_of(copy).reason == "NotOwner" and "another cluster" in _retention_of(copy).message
     assert before <= scene.stored() and len(copy.deleted) == 2 and not copy.deleted & before
     assert len(scene.stored() - before) == 2  # the first cluster has expired its own, too
 
     name = min(raw["metadata"]["name"] for raw in copy.all("VolumeBackup"))
-    done = command(copy, f"delete backup/{name} --yes", operator_late_seconds=150)
+    done = _command(copy, f"delete backup/{name} --yes", operator_late_seconds=150)
     assert done.code == 1 and "stays in the bank" in done.text and not done.out, done.text
 
     copy.run(4 * DAY, may_doze=True)  # the first cluster has an outage
-    assert before <= scene.stored() and "at the same time" in retention_of(copy).message
+    assert before <= scene.stored() and "at the same time" in _retention_of(copy).message
 
-    apply_the_bank_again(scene, copy, site="staging")
+    _apply_the_bank_again(scene, copy, site="staging")
     copy.run(2 * HOUR)
-    assert before <= scene.stored() and "belongs to site staging" in retention_of(copy).message
+    assert before <= scene.stored() and "belongs to site staging" in _retention_of(copy).message
 
 
 def a_copy_deletes_none_of_an_earlier_release(scene):
@@ -100,10 +100,10 @@ def a_copy_deletes_none_of_an_earlier_release(scene):
 
 
 def backups_without_an_owner_expire_once_the_copy_is_gone(scene):
-    before = begin(scene, records_owner=False)
+    before = _begin(scene, records_owner=False)
     _copy_of(scene)
     scene.run(DAY)
-    assert before <= scene.stored() and retention_of(scene.site).reason == "NotOwner"
+    assert before <= scene.stored() and _retention_of(scene.site).reason == "NotOwner"
     scene.site.beside.clear()
     scene.run(2 * DAY)
     scene.remove("manual")
@@ -111,7 +111,7 @@ def backups_without_an_owner_expire_once_the_copy_is_gone(scene):
 
 
 def a_cluster_restored_with_status_takes_over(scene):
-    before = begin(scene)
+    before = _begin(scene)
     _hold_all(scene)
     scene.change("VolumeBackup", "manual", hold=False)
     held, other = (raw for raw in scene.site.all("VolumeBackup") if raw["metadata"]["name"] != "manual")
@@ -119,17 +119,17 @@ def a_cluster_restored_with_status_takes_over(scene):
     scene.run(MINUTE)
     new = SecondCluster(scene.site, random.Random(2))
     new.run(3 * DAY, may_doze=True)
-    assert before <= scene.stored() and "set spec.retention.adopt to Prune" in retention_of(new).message
+    assert before <= scene.stored() and "set spec.retention.adopt to Prune" in _retention_of(new).message
 
     new.change("VolumeBackupPolicy", "nightly", retention={"adopt": "Prune"})
     new.run(15 * MINUTE)
-    assert before - scene.stored() == {other["status"]["backupID"]} and retention_of(new).status == "True"
-    done = command(new, "delete backup/manual --yes")
+    assert before - scene.stored() == {other["status"]["backupID"]} and _retention_of(new).status == "True"
+    done = _command(new, "delete backup/manual --yes")
     assert done.code == 0 and scene.stored() == {held["status"]["backupID"]}, done.text
 
 
 def staging_from_git_adopts_nothing(scene):
-    before = begin(scene)
+    before = _begin(scene)
     scene.change("VolumeBackupPolicy", "nightly", retention={"adopt": "Prune"}, suspend=True)
     staging = SecondCluster(scene.site, random.Random(2))
     for raw in staging.all("VolumeBackup", "RecoveryPoint", "BackupBank", "VolumeBackupPolicy"):
@@ -143,7 +143,7 @@ def staging_from_git_adopts_nothing(scene):
     scene.site.beside.append(staging)
     scene.run(3 * DAY)
     assert before <= scene.stored() and not any(raw["status"].get("adopted") for raw in staging.all("VolumeBackup"))
-    assert retention_of(staging).reason == "SiteNameShared"
+    assert _retention_of(staging).reason == "SiteNameShared"
 
     # A planned move: the first cluster is switched off, and the second one is told so.
     path = object_path("BackupBank", "team", "main")
@@ -151,13 +151,13 @@ def staging_from_git_adopts_nothing(scene):
     first = BackupBank(scene.kube.get(path)).status.writer_id
     assert not any(raw["status"].get("adopted") for raw in staging.all("VolumeBackup"))
     assert before <= scene.stored() and BackupBank(staging.kube.get(path)).status.concurrent_writers == (first,)
-    apply_the_bank_again(scene, staging)
+    _apply_the_bank_again(scene, staging)
     staging.run(2 * HOUR)
     assert scene.stored() == {scene.backup("manual").status.backup_id}
 
 
 def a_manifest_that_cannot_be_fetched_keeps_only_its_backup(scene):
-    broken = min(begin(scene))
+    broken = min(_begin(scene))
     scene.change("VolumeBackupPolicy", "nightly", retention={"keepLast": 2})
     scene.run(DAY)
     store, before = scene.site.stores["cinderbank"], scene.stored()
@@ -171,11 +171,11 @@ def a_manifest_that_cannot_be_fetched_keeps_only_its_backup(scene):
     store.get = failing
     scene.run(2 * DAY)
     assert before & scene.stored() == {broken, scene.backup("manual").status.backup_id}
-    assert retention_of(scene.site).reason == "BankUnavailable"
+    assert _retention_of(scene.site).reason == "BankUnavailable"
 
 
 def a_copy_in_another_namespace_deletes_nothing(scene, **options):
-    before = begin(scene, **options)
+    before = _begin(scene, **options)
     scene.kube.put(namespace_path("test"), {"metadata": {"name": "test"}})
     for path, raw in [*scene.kube.objects.items()]:
         if "/team/secrets/" in path or path.endswith(("/team/backupbanks/main", "/team/volumebackups/manual")):

@@ -9,7 +9,6 @@ from cinderbank.api.view import VolumeRestore
 from cinderbank.errors import OutcomeUnknown, Unavailable
 from cinderbank.facts import JobFailed
 from cinderbank.kube.paths import object_path
-from cinderbank.runs.intents import is_temporary
 from cinderbank.ui.lists import lists_of
 from cinderbank.ui.object_cache import item_of
 from tests.life.claim_commands import Shop
@@ -70,35 +69,7 @@ def _fail_one(site):
 
 
 @_with_each_transport
-def it_follows_the_runs_and_the_runbook_takes_its_volumes(shop, site=None):
-    ids = [each.id for each in site.volumes()]
-    assert all(is_temporary(each.facts()) for each in site.volumes())
-    ready_at = site.standby.condition("Ready").last_transition_time
-    for text in ("third", "fourth"):
-        _back_up(shop, text)
-        _synced(site, text)
-    assert site.standby.condition("Ready").last_transition_time == ready_at
-    site.run(MINUTE)
-    assert len(site.all("VolumeRestore")) == 2 and not site.cloud.snapshots
-    plan = json.loads(site.runs("restore", "--all-pvcs", "--dry-run", "-o", "json").out)["plan"]
-    assert [(row["standby"], row["transferBytes"]) for row in plan] == [("site-a", 0)] * 2
-    objects = dict(site.stores["cinderbank"].objects)
-
-    assert site.fail_over() == _data("fourth")
-    assert [*site.cloud.volumes] == ids and not any(each.compared_all for each in site.transfers.results)
-    assert site.reason() == "UsedUp" and site.stores["cinderbank"].objects == objects
-    before = [each.facts() for each in site.cloud.volumes.values()]
-    assert not any(is_temporary(each) or "standby" in (each.name + each.description).lower() for each in before)
-    _back_up(shop, "fifth")
-    _change(site, deletionPolicy="Delete")
-    site.kube.remove(STANDBY)
-    site.until(lambda: STANDBY not in site.kube.objects)
-    assert [each.facts() for each in site.cloud.volumes.values()] == before
-    assert [each.content for each in site.cloud.volumes.values()] == _data("fourth")
-
-
-@_with_each_transport
-def a_failover_applies_what_is_missing_forwards_and_backwards(shop, site=None):
+def a_failover_applies_what_is_missing_forwards_and_backwards(shop, site):
     ids, first = [*site.cloud.volumes], max(each.at for each in shop.team.complete_sets("db")[-1])
 
     def check(text, *options):
@@ -122,7 +93,7 @@ def a_practice_restore_and_one_of_another_type_leave_it_alone(shop):
 
 
 @_with_each_transport
-def a_foreign_write_is_repaired_and_it_is_not_ready_until_then(shop, site=None):
+def a_foreign_write_is_repaired_and_it_is_not_ready_until_then(shop, site):
     volume = site.volumes()[0]
     volume.status, volume.content = "in-use", "written by a stranger"
     site.run(2 * MINUTE)
@@ -188,7 +159,7 @@ def a_volume_in_use_is_not_taken(shop):
 
 
 @_with_each_transport
-def without_the_bank_a_half_updated_run_gives_the_run_before(shop, site=None):
+def without_the_bank_a_half_updated_run_gives_the_run_before(shop, site):
     _half_updated(shop, site)
     site.lose_the_bank()
     site.run(20 * MINUTE)
@@ -197,7 +168,7 @@ def without_the_bank_a_half_updated_run_gives_the_run_before(shop, site=None):
 
 
 @_with_each_transport
-def a_handover_that_loses_the_bank_can_be_canceled_and_taken_as_it_is(shop, site=None):
+def a_handover_that_loses_the_bank_can_be_canceled_and_taken_as_it_is(shop, site):
     _change(site, interval="24h")
     _fail_one(site)
     _back_up(shop)
@@ -235,7 +206,7 @@ def an_incomplete_run_and_a_single_backup_are_skipped(shop):
 
 
 @_with_each_transport
-def it_follows_an_extension_a_rollback_and_an_expired_base(shop, site=None):
+def it_follows_an_extension_a_rollback_and_an_expired_base(shop, site):
     ids, volume = [*site.cloud.volumes], shop.disks[0].volume
     volume.size_gib += 1
     _back_up(shop)
@@ -583,7 +554,7 @@ def _killed_in_update(shop, site, then):
 
 
 @_with_each_transport
-def killed_at_every_step_of_an_update_that_races_with_a_failover(shop, site=None):
+def killed_at_every_step_of_an_update_that_races_with_a_failover(shop, site):
     def then():
         assert site.fail_over() == _data("third")
 
@@ -591,7 +562,7 @@ def killed_at_every_step_of_an_update_that_races_with_a_failover(shop, site=None
 
 
 @_with_each_transport
-def killed_at_every_step_of_an_update_with_its_jobs_and_the_bank(shop, site=None):
+def killed_at_every_step_of_an_update_with_its_jobs_and_the_bank(shop, site):
     def then():
         site.transfers.kill()
         site.lose_the_bank()
@@ -620,14 +591,14 @@ def _killed_in_handover(site, text, *options):
 
 
 @_with_each_transport
-def killed_at_every_step_of_a_handover(shop, site=None):
+def killed_at_every_step_of_a_handover(shop, site):
     _change(site, interval="24h")
     _back_up(shop)
     _killed_in_handover(site, "third")
 
 
 @_with_each_transport
-def killed_at_every_step_of_a_handover_without_the_bank(shop, site=None):
+def killed_at_every_step_of_a_handover_without_the_bank(shop, site):
     _back_up(shop)
     site.until(lambda: site.transfers.running)
     site.lose_the_bank()

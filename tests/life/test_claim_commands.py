@@ -2,9 +2,9 @@
 
 import pytest
 
-from tests.life.processes import scenes_of
+from tests.life.discovery import scenes_of
 
 
-@pytest.mark.parametrize("scene", scenes_of("claim_commands", nightly="at_every_request$"))
+@pytest.mark.parametrize("scene", scenes_of("claim_commands", nightly=["*at_every_request"]))
 def test_rollbacks_undos_and_reservations(play, scene):
     play(scene)

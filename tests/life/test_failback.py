@@ -2,9 +2,11 @@
 
 import pytest
 
-from tests.life.processes import scenes_of
+from tests.life.discovery import scenes_of
 
 
-@pytest.mark.parametrize("scene", scenes_of("failback", sweep="every_restore|one_site_name|exercise|rollback"))
+@pytest.mark.parametrize(
+    "scene", scenes_of("failback", sweep=["every_restore*", "*one_site_name*", "*exercise*", "*rollback"])
+)
 def test_between_two_sites(play, scene):
     play(scene)

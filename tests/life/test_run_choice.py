@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.life.processes import scenes_of
+from tests.life.discovery import scenes_of
 
 
 @pytest.mark.parametrize("scene", scenes_of("run_choice"))

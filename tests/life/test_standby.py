@@ -2,14 +2,16 @@
 
 import pytest
 
-from tests.life.processes import scenes_of
+from tests.life.discovery import scenes_of
 
 
 @pytest.mark.timeout(1800)
 @pytest.mark.parametrize(
     "scene",
     scenes_of(
-        "standby", nightly="^(killed|a_refused_rbd)", sweep="^(more|a_copy|a_stuck|an_ad|an_emp|a_roll|deletion)"
+        "standby",
+        nightly=["killed*", "a_refused_rbd*"],
+        sweep=["more*", "a_copy*", "a_stuck*", "an_adoption*", "an_emptied*", "a_rollback*", "deletion*"],
     ),
 )
 def test_with_a_warm_standby(play, scene):
@@ -18,7 +20,8 @@ def test_with_a_warm_standby(play, scene):
 
 @pytest.mark.timeout(1800)
 @pytest.mark.parametrize(
-    "scene", scenes_of("standby_safety", nightly="^killed", sweep="^(no_kind|a_recreated_s|independent)")
+    "scene",
+    scenes_of("standby_safety", nightly=["killed*"], sweep=["no_kind*", "a_recreated_standby*", "independent*"]),
 )
 def test_a_standby_keeps_its_data_and_reports_it(play, scene):
     play(scene)
