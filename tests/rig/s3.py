@@ -27,6 +27,8 @@ if TYPE_CHECKING:
 
 RADOSGW = "radosgw"
 CHOICES = (MINIO, SEAWEEDFS, RADOSGW)
+SWIFT = "swift"
+"""Runs outside the test environment: see swift.py."""
 
 BUCKET = "bank"
 REGION = "us-east-1"

@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import tempfile
 import uuid
-from collections.abc import Iterator
+from collections.abc import Container, Iterable, Iterator
 from contextlib import closing, contextmanager
 from dataclasses import dataclass
 from functools import cache
@@ -38,8 +38,21 @@ from tests.stage.required import missing
 DIRECTORY = "directory"
 RIG_ENV = Path(__file__).parents[3] / ".rig" / "env"
 SERVERS = (EXTRA.kind,) if EXTRA else rig_s3.CHOICES
+STORES = ("memory", DIRECTORY, *SERVERS)
 MAIN_SERVER = SERVERS[0]
 """For tests that need only one S3 server."""
+CONDITIONAL_PUT = MAIN_SERVER != rig_s3.SWIFT
+"""Whether the stores of this run support `If-None-Match`."""
+
+
+def nightly(*values: object) -> object:
+    """A variant of a test that runs only with CINDERBANK_NIGHTLY=1."""
+    return pytest.param(*values, marks=pytest.mark.nightly)
+
+
+def variants(values: Iterable[object], *, in_ci: Container[object]) -> list[object]:
+    """Parameters of a test or fixture. Those that are not `in_ci` are nightly."""
+    return [each if each in in_ci else nightly(each) for each in values]
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
@@ -51,6 +64,8 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 
 def _uses_extra(item: pytest.Item) -> bool:
     if item.path.name == "test_transfer.py" and not RIG_ENV.exists():
+        return False
+    if item.name.startswith("test_one_winner_among_many_creators") and not CONDITIONAL_PUT:
         return False
     values = item.callspec.params.values() if hasattr(item, "callspec") else ()
     words = [word for value in values for word in (value if isinstance(value, tuple) else (value,))]
@@ -90,7 +105,7 @@ def _ready(server: str) -> rig_s3.Store | str:
     return rig_s3.ready_store(rig, server)
 
 
-@pytest.fixture(params=SERVERS)
+@pytest.fixture(params=variants(SERVERS, in_ci=[MAIN_SERVER]))
 def s3_server(request: pytest.FixtureRequest) -> rig_s3.Store:
     """Each S3 server of the rig; a module that needs one only says which by a fixture of its own."""
     return ready(request.param)
@@ -162,7 +177,7 @@ def place(server: str, folder: Path) -> Iterator[Place]:
         yield Place(store, location, credentials)
 
 
-@pytest.fixture(params=["memory", DIRECTORY, *SERVERS])
+@pytest.fixture(params=variants(STORES, in_ci=["memory", MAIN_SERVER]))
 def store(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[ObjectStore]:
     if request.param == "memory":
         yield MemoryStore()

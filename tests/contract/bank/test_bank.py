@@ -11,6 +11,7 @@ from cinderbank.bank.store.interface import ObjectStore
 from cinderbank.bank.verify.store_check import validate
 from cinderbank.errors import InvalidSpec, SourceGone
 from cinderbank.facts import StoreCapabilities
+from tests.contract.bank.conftest import CONDITIONAL_PUT
 from tests.fakes.backups import (
     BACKUP,
     OTHER_BACKUP,
@@ -74,8 +75,9 @@ def test_the_self_test(store: ObjectStore) -> None:
     back_up(store, CONTENT)
     back_up(store, CONTENT, backup_id=OTHER_BACKUP)
     health = validate(bank_on(store, "site-b"))
-    assert health.capabilities == StoreCapabilities(True, True, True, True)
-    assert health.problems == ()
+    assert health.capabilities == StoreCapabilities(True, True, True, CONDITIONAL_PUT)
+    warnings = () if CONDITIONAL_PUT else ("If-None-Match", "Swift")
+    assert all(word in problem for word, problem in zip(warnings, health.problems, strict=True))
     counted = count(store, SITE, SealSizes())
     assert (counted.all_sites, counted.our_site) == (counted.our_site, counted.all_sites)
     assert (counted.all_sites.backups, counted.all_sites.newest) == (2, OTHER_BACKUP)

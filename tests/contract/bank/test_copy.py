@@ -15,7 +15,7 @@ from cinderbank.facts import BackupId, JobFailed, JobRunning, TransferFacts, Tra
 from cinderbank.jobs.job import TRANSFER, JobAccess
 from cinderbank.jobs.processes import JobProcesses
 from cinderbank.ports.jobs import CopyTransfer
-from tests.contract.bank.conftest import DIRECTORY, MAIN_SERVER, Place, place
+from tests.contract.bank.conftest import DIRECTORY, MAIN_SERVER, Place, nightly, place
 from tests.fakes.backups import BACKUP, CHUNK, OTHER_BACKUP, SITE, back_up, bank_on, sample
 from tests.fakes.copies import read_all
 from tests.rig.s3_servers import SEAWEEDFS
@@ -26,7 +26,10 @@ KEK = KeyEncryptionKey(os.urandom(32))
 
 
 @pytest.fixture(
-    params=[(MAIN_SERVER, MAIN_SERVER), (MAIN_SERVER, SEAWEEDFS), (MAIN_SERVER, DIRECTORY), (DIRECTORY, MAIN_SERVER)],
+    params=[
+        (MAIN_SERVER, MAIN_SERVER),
+        *map(nightly, [(MAIN_SERVER, SEAWEEDFS), (MAIN_SERVER, DIRECTORY), (DIRECTORY, MAIN_SERVER)]),
+    ],
     ids="-".join,
 )
 def ends(request: pytest.FixtureRequest) -> tuple[str, str]:
@@ -78,7 +81,7 @@ def runner(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Runner]:
 
 @pytest.mark.parametrize(
     ("source_keks", "target_keks"),
-    [((), ()), ((), (KEK,)), ((KEK,), ())],
+    [nightly((), ()), ((), (KEK,)), nightly((KEK,), ())],
     ids=["plain", "plain-encrypted", "encrypted-plain"],
 )
 def test_a_copy_and_the_next_one_are_whole_without_the_first_bank(
@@ -106,6 +109,7 @@ def test_a_copy_and_the_next_one_are_whole_without_the_first_bank(
     assert read_all(bank, OTHER_BACKUP) == CHANGED
 
 
+@pytest.mark.nightly
 def test_a_copier_that_is_ended_at_any_moment_is_gone_on_with(near: Place, far: Place, runner: Runner) -> None:
     back_up(near.store, CONTENT)
     access = JobAccess(near.access(), target=far.access(KEK))
@@ -116,6 +120,7 @@ def test_a_copier_that_is_ended_at_any_moment_is_gone_on_with(near: Place, far: 
     assert read_all(bank_on(far.store, keks=[KEK]), BACKUP) == CONTENT
 
 
+@pytest.mark.nightly
 def test_what_is_refused_is_told_by_the_child(near: Place, far: Place, runner: Runner) -> None:
     back_up(near.store, CONTENT, keks=[KEK])
     source = near.access(KEK)

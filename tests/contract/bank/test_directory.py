@@ -25,6 +25,7 @@ from cinderbank.errors import StoreFull, Unavailable
 from cinderbank.facts import StoreCapabilities
 from cinderbank.stores.filesystem import FilesystemStore
 from tests.bench.disk_tools import RCLONE
+from tests.contract.bank.conftest import nightly, variants
 from tests.contract.bank.test_moto import address, new_bucket  # noqa: F401
 from tests.fakes.backups import BACKUP, OTHER_BACKUP, SITE, back_up, bank_on, sample
 from tests.fakes.copies import read_all
@@ -34,6 +35,7 @@ from tests.stage.required import missing, required_rig
 
 CONTENT = sample("rtzr" * 5, tail=100)
 MIB = 1 << 20
+FILE_SYSTEMS = variants(["tmpfs", "ext4", "exfat-fuse"], in_ci=["ext4"])
 
 
 def shell(*words):
@@ -95,7 +97,7 @@ def fill(disk):
                     os.fsync(file.fileno())
 
 
-@pytest.mark.parametrize("kind", ["tmpfs", "ext4", "exfat-fuse"])
+@pytest.mark.parametrize("kind", FILE_SYSTEMS)
 def test_a_bank_lives_on_each_file_system(mount, command, kind):
     disk = mount(kind)
     with opened(disk) as store:
@@ -113,6 +115,7 @@ def test_a_bank_lives_on_each_file_system(mount, command, kind):
     command("bank check --level full --bank ./disk")
 
 
+@pytest.mark.nightly
 def test_a_listing_has_the_objects_that_are_overwritten_meanwhile(mount):
     keys = [f"beats/{number:036}" for number in range(3000)]
     with opened(mount("tmpfs")) as store, ThreadPoolExecutor(1) as pool:
@@ -123,8 +126,8 @@ def test_a_listing_has_the_objects_that_are_overwritten_meanwhile(mount):
             assert [row.key for row in store.list_keys("beats/")] == keys
 
 
-@pytest.mark.parametrize("kind", ["tmpfs", "ext4", "exfat-fuse"])
-@pytest.mark.parametrize("is_copy", [False, True])
+@pytest.mark.parametrize("kind", FILE_SYSTEMS)
+@pytest.mark.parametrize("is_copy", [False, nightly(True)])
 def test_a_full_disk_can_be_read_and_emptied(mount, command, tmp_path, kind, is_copy):
     (root := (disk := mount(kind)) / "bank").mkdir()
     with opened(root) as store:
@@ -197,6 +200,7 @@ def test_what_has_returned_survives_a_power_failure(mount, tmp_path):
             assert found.head("second/bank.json") is None
 
 
+@pytest.mark.nightly
 def test_a_host_is_known_by_its_name(mount, command):
     with opened(disk := mount("tmpfs")) as store:
         back_up(store, CONTENT)
@@ -207,6 +211,7 @@ def test_a_host_is_known_by_its_name(mount, command):
     shell(*words)
 
 
+@pytest.mark.nightly
 def test_processes_that_create_a_bank_at_once_agree_on_it(command, tmp_path):
     def create(name):
         with open_bank(f"./{name}", writes=True, creates=True) as bank:
@@ -217,6 +222,7 @@ def test_processes_that_create_a_bank_at_once_agree_on_it(command, tmp_path):
         assert len(os.listdir(tmp_path / f"{name}/seen")) == 1
 
 
+@pytest.mark.nightly
 def test_collections_beside_backups_lose_nothing(command, tmp_path):
     (root := tmp_path / "bank").mkdir()
     with opened(root) as store:

@@ -21,7 +21,7 @@ from cinderbank.bank.verify.store_check import probe
 from cinderbank.stores.s3.store import S3Store
 from tests.contract.bank.conftest import credentials_of, emptied, location_of
 from tests.fakes.backups import SITE
-from tests.rig.s3 import CHOICES, Store
+from tests.rig.s3 import CHOICES, SWIFT, Store
 
 PAGE = Path(__file__).parents[3] / "docs/reference/s3-stores.md"
 pytestmark = pytest.mark.timeout(1200)
@@ -131,6 +131,7 @@ def write(server: str, found: dict[str, str]) -> None:
     PAGE.write_text(text.replace(_measured(text), "\n".join(lines)))
 
 
+@pytest.mark.nightly
 def test_the_table_is_true(s3_server: Store) -> None:
     with emptied(location_of(s3_server), credentials_of(s3_server)) as store:
         found = rows_of(s3_server, store)
@@ -141,4 +142,4 @@ def test_the_table_is_true(s3_server: Store) -> None:
 
 
 def test_the_table_names_every_server_of_the_suite() -> None:
-    assert set(table()) == set(CHOICES)
+    assert set(table()) == {*CHOICES, SWIFT}

@@ -20,7 +20,16 @@ from cinderbank.facts import JobFailed
 from cinderbank.jobs.job import COLLECTION, JobAccess
 from cinderbank.jobs.processes import JobProcesses
 from cinderbank.ports.jobs import CollectionEnded, CollectionFacts, CollectionRequest
-from tests.contract.bank.conftest import DIRECTORY, SERVERS, Place, place
+from tests.contract.bank.conftest import (
+    CONDITIONAL_PUT,
+    DIRECTORY,
+    MAIN_SERVER,
+    SERVERS,
+    STORES,
+    Place,
+    place,
+    variants,
+)
 from tests.fakes.backups import BACKUP, OTHER_BACKUP, SITE, VOLUME, back_up, bank_on, sample
 
 CONTENT = sample("trtz", tail=100)
@@ -32,12 +41,13 @@ def test_the_store_says_when(store: ObjectStore) -> None:
     first, honours_conditions = ask_clock(store, SITE)
     assert first.tzinfo is not None
     assert ask_clock(store, SITE)[0] >= first
-    assert honours_conditions
+    assert honours_conditions == CONDITIONAL_PUT
     assert list(store.list_keys("")) == []
     if type(store).__name__ != "MemoryStore":
         assert abs(datetime.now(UTC) - first) < timedelta(hours=1)
 
 
+@pytest.mark.parametrize("store", variants(STORES, in_ci=["memory"]), indirect=True)
 def test_a_collection_frees_what_no_backup_needs(store: ObjectStore) -> None:
     back_up(store, CONTENT)
     bank_on(store).open_session(SITE, OTHER_BACKUP, VOLUME)
@@ -48,7 +58,12 @@ def test_a_collection_frees_what_no_backup_needs(store: ObjectStore) -> None:
     assert collect(store, SITE, rules=rules).freed_objects == 0
     # The first one ends the dead session, the next one frees it.
     rules = replace(rules, dead_after=NOW_OR_NEVER)
-    assert collect(store, SITE, rules=rules).broken_sessions == 1
+    report = collect(store, SITE, rules=rules)
+    assert (report.broken_sessions, report.kept_dead_sessions) == ((1, 0) if CONDITIONAL_PUT else (0, 1))
+    if not CONDITIONAL_PUT:  # only its own site can end it
+        assert report.freed_objects == 0 and bank_on(store).discard(SITE, OTHER_BACKUP)
+        assert {row.key for row in store.list_keys("") if OTHER_BACKUP in row.key} == {layout.tomb(SITE, OTHER_BACKUP)}
+        return
     rules = replace(rules, ended_kept=NOW_OR_NEVER)
     dry = collect(store, SITE, rules=replace(rules, dry_run=True))
     assert [(row.backup_id, row.objects) for row in dry.sessions] == [(OTHER_BACKUP, 1010)]
@@ -65,7 +80,7 @@ def test_a_collection_frees_what_no_backup_needs(store: ObjectStore) -> None:
     assert not [row for row in store.list_keys("") if "/chunks/" in row.key]
 
 
-@pytest.fixture(params=[*SERVERS, DIRECTORY])
+@pytest.fixture(params=variants([*SERVERS, DIRECTORY], in_ci=[MAIN_SERVER]))
 def there(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Place]:
     yield from place(request.param, tmp_path)
 

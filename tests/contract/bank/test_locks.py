@@ -174,6 +174,7 @@ def test_the_printed_lifecycle_rule_is_accepted(server):
     assert (found.noncurrent_version_expiration.noncurrent_days, found.expiration.days) == (7, None)
 
 
+@pytest.mark.nightly
 def test_whether_keys_can_destroy_a_backup(server):
     bucket = LockedBucket(server)
     LockedSite(bucket.store(), now=now, lock=None).back_up()
@@ -197,6 +198,7 @@ def test_whether_keys_can_destroy_a_backup(server):
     assert "retention of 3 days" in said(least, None).partition("warning:")[2]
 
 
+@pytest.mark.nightly
 def test_whether_keys_can_end_a_lock_in_governance_mode(server):
     bucket = LockedBucket(server)
     for keys, can in ((None, True), (bucket.keys(), server.server == rig_s3.MINIO)):
@@ -209,6 +211,7 @@ def test_whether_keys_can_end_a_lock_in_governance_mode(server):
         assert store.retention(key) == lock
 
 
+@pytest.mark.nightly
 def test_more_days_than_the_policy_allows_fail_and_store_no_chunk_twice():
     bucket = LockedBucket(ready(rig_s3.MINIO))
     site = LockedSite(bucket.store(bucket.keys()), now=now)
@@ -231,6 +234,7 @@ def commands_on(bucket, keys, monkeypatch, capsys):
     return run
 
 
+@pytest.mark.nightly
 def test_a_bucket_has_a_past_only_once_it_keeps_versions(server, monkeypatch, capsys):
     locked, bucket = LockedSite(LockedBucket(server).store(), now=now), LockedBucket(server, has_lock=False)
     made, store = locked.back_up(), bucket.store(keys := bucket.keys())
@@ -293,6 +297,7 @@ def test_a_bucket_without_object_lock_is_refused(s3_store):
     assert "is not versioned" in next(findings(exposure_of(bank_on(s3_store), s3_store), "it")).text
 
 
+@pytest.mark.nightly
 def test_rights_without_locks_are_refused_for_a_bank_with_lock(server):
     bucket = LockedBucket(server)
     store = bucket.store(bucket.keys(lock=None))

@@ -11,14 +11,14 @@ from cinderbank.bank.verify.store_check import validate
 from cinderbank.errors import Forbidden
 from cinderbank.stores.s3.signed_http import S3Credentials
 from cinderbank.stores.s3.store import S3Store
-from tests.contract.bank.conftest import credentials_of, emptied, location_of, ready
+from tests.contract.bank.conftest import credentials_of, emptied, location_of, nightly, ready
 from tests.fakes.backups import BACKUP, SITE, back_up, bank_on, sample
 from tests.rig import s3 as rig_s3
 
 CONTENT = sample("trz", tail=10)
 
 
-@pytest.mark.parametrize("allowed", [(), ("s3:PutObject",)])
+@pytest.mark.parametrize("allowed", [(), nightly(("s3:PutObject",))])
 def test_keys_that_can_not_write(allowed: tuple[str, ...]) -> None:
     """Nothing of ours may write; or may put, and not delete."""
     server = ready(rig_s3.MINIO)

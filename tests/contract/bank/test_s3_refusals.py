@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import socket
 import uuid
 from collections.abc import Callable, Sequence
 from dataclasses import replace
@@ -68,11 +69,17 @@ def test_no_such_bucket(s3_location: S3Location, s3_credentials: S3Credentials) 
 
 
 def test_nobody_listens(s3_location: S3Location, s3_credentials: S3Credentials) -> None:
-    for error in refused(replace(s3_location, endpoint_url="http://127.0.0.1:9"), s3_credentials):
+    with socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        errors = refused(
+            replace(s3_location, endpoint_url=f"http://127.0.0.1:{closed.getsockname()[1]}"), s3_credentials
+        )
+    for error in errors:
         assert error.reason == "BankUnavailable"
         assert "no connection" in error.message
 
 
+@pytest.mark.nightly
 def test_https_asked_of_a_server_that_speaks_http(s3_location: S3Location, s3_credentials: S3Credentials) -> None:
     if s3_location.endpoint_url.startswith("https"):
         pytest.skip("the rig's server speaks https")

@@ -22,6 +22,8 @@ from tests.contract.openstack.site import connected
 from tests.fakes.backups import BACKUP, SITE, VOLUME, backup_transfer, content_hash_of
 from tests.fakes.disk_images import qcow2_with, vdi_with
 
+pytestmark = pytest.mark.nightly
+
 MIB = 1 << 20
 CONTENT = bytes(5 * MIB) + os.urandom(6 * MIB) + b"text " * MIB + bytes(9 * MIB) + b"end".ljust(512)
 CLOUD = "a"

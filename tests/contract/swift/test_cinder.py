@@ -1,0 +1,36 @@
+"""Backs up a Cinder volume to Swift, and restores it. It needs the test environment."""
+
+from __future__ import annotations
+
+import os
+from contextlib import ExitStack
+
+import pytest
+
+from tests.stage.cloud import MIB, Content
+from tests.stage.required import required_rig
+from tests.stage.site import Stage
+
+pytestmark = pytest.mark.nightly
+
+
+def test_an_incremental_backup_of_a_volume_is_restored(user, monkeypatch):
+    def status(*words):
+        [item] = user.json(*words, "--cloud", "a")["items"]
+        return item["status"]
+
+    monkeypatch.setenv("OS_CLIENT_CONFIG_FILE", "")  # Stage changes it
+    rig = required_rig()
+    site = Stage(rig, own_project=f"swift-{os.urandom(3).hex()}", letters=("a",)).site("a")
+    with ExitStack() as stack:
+        source = site.make_volume("data", Content(size_gib=1, used_mib=16, seed=1))
+        stack.callback(site.cloud.delete_volume, source)
+        first = status("backup", "data")
+        rig.site("a").write_volume(source, [(512 * MIB, os.urandom(MIB))])
+        second = status("backup", "data")
+        assert second["baseBackupID"] == first["backupID"]
+        assert 0 < second["progress"]["bytesStored"] < 5 * MIB
+        user.run("bank", "delete", first["backupID"], "--yes")
+        restored = status("restore", "data", "--yes")["volumeID"]
+        stack.callback(site.cloud.delete_volume, restored)
+        assert restored != source and site.volume_sha256(restored) == site.volume_sha256(source)
