@@ -218,6 +218,12 @@ def _problems(store: ObjectStore, found: StoreCapabilities) -> list[str]:
             " discarded, but not ended by garbage collection, and an attempt that was presumed dead can make its own"
             " backup unreadable (docs/concurrency.md)"
         )
+    if getattr(store, "is_swift", False):  # a healthy cluster passes every test
+        problems.append(
+            f"the store at {store.where()} appears to be OpenStack Swift, whose listings can be stale after a failure"
+            " or under load. Deleting a backup at such a time can damage newer backups of the same volume, so check"
+            " the bank after deletions (docs/stores.md)"
+        )
     return problems
 
 

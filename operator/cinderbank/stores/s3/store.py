@@ -129,6 +129,8 @@ class S3Store:
         """None until a response has shown whether the store understands or ignores `?retention`."""
         self._checksum = Checksum.NONE
         self.has_named_version = self.moves_times = False
+        self.is_swift = False
+        """Known after the first listing. radosgw sends Swift's header only through its Swift API."""
 
     def close(self) -> None:
         self._http.close()
@@ -374,6 +376,7 @@ class S3Store:
                     raise refusal_of(answer)
                 signs = (answer.headers.get(name, "") for name in ("Server", "x-amz-request-id"))
                 self.moves_times |= any(map(MOVES_TIMES.match, signs))
+                self.is_swift |= "X-Trans-Id" in answer.headers
                 found, further = parse(whole(answer))
             if any(not row.key.startswith(asked["prefix"]) for row in found):
                 raise S3Problem.retryable("the listing contains a key that was not requested")

@@ -11,10 +11,11 @@ import pytest
 from cinderbank import cli
 from cinderbank.bank.metadata.keyring import generate_kek
 from cinderbank.bank.store.versions import LockMode, Retention, Version
+from cinderbank.bank.verify.store_check import read, validate
 from cinderbank.errors import Unsupported
 from cinderbank.stores.s3.errors import LOCKED, NO_RIGHT, meaning
 from cinderbank.stores.s3.xml_documents import retention_document, versions_page_of
-from tests.fakes.backups import back_up, sample
+from tests.fakes.backups import back_up, bank_on, sample
 from tests.fakes.s3_server import CREDENTIALS, Answer, error, on, serving
 from tests.fakes.signatures import signed_region
 
@@ -93,6 +94,18 @@ def test_a_store_that_ignores_subresources_gets_nothing_that_overwrites(server, 
     assert {each.method for each in server.requests} == {"GET"}
     server.rules.append(on(Answer(200, b"<ListBucketResult/>"), "POST"))
     assert (store.delete_many(["k"]), server.store.objects) == ([], {})
+
+
+@pytest.mark.parametrize(("header", "warnings"), [("X-Trans-Id", 1), ("x-amz-request-id", 0)], ids=["swift", "radosgw"])
+def test_swift_is_accepted_with_a_warning(server, header, warnings):
+    def with_header(request):
+        found = answer(request)
+        return Answer(found.status, found.body, {**found.headers, header: "txf0e6addf5d9a4d7790d6a-006b373b49"})
+
+    answer, server.answer = server.answer, with_header
+    health = validate(bank_on(server.client()), 4096)
+    assert health.capabilities.fit and sum("Swift" in each for each in health.problems) == warnings
+    assert read(bank_on(server.client()), health.capabilities) == health
 
 
 def test_a_key_is_added_in_a_versioned_bucket_of_swift(server, tmp_path, monkeypatch):
