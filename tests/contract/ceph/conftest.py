@@ -1,4 +1,4 @@
-"""Gives each module its own pools and keys in the rig's Ceph, and each test a bank."""
+"""Gives each module its own pools and keys in Ceph, and each test a bank."""
 
 from __future__ import annotations
 
@@ -9,16 +9,29 @@ from pathlib import Path
 import pytest
 
 from tests.contract.ceph.backups import Backups
+from tests.contract.ceph.clusters import RELEASE, Ceph, OwnCeph, SharedCeph
 from tests.contract.ceph.images import Pools, own_pools
+from tests.rig import ceph_cluster
 from tests.stage.required import missing, required_rig
 
+collect_ignore = [] if RELEASE else ["test_release.py"]
 
-@pytest.fixture(scope="module")
-def pools(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Pools]:
+
+@pytest.fixture(scope="session")
+def ceph() -> Iterator[Ceph]:
+    if RELEASE:
+        with ceph_cluster.running(RELEASE) as cluster:
+            yield OwnCeph(cluster)
+        return
     rig = required_rig()
     if not rig.supervisor.is_running("ceph-osd"):
         missing("Ceph is not up: python3 -m tests.rig up --only ceph")
-    with own_pools(rig, tmp_path_factory.mktemp("ceph")) as created:
+    yield SharedCeph(rig)
+
+
+@pytest.fixture(scope="module")
+def pools(ceph: Ceph, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Pools]:
+    with own_pools(ceph, tmp_path_factory.mktemp("ceph")) as created:
         yield created
 
 

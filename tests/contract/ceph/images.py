@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import pickle
 import subprocess
 import uuid
@@ -14,9 +15,9 @@ from typing import Any
 from cinderbank.ceph.credentials import read_access
 from cinderbank.facts import SnapshotId, VolumeId
 from cinderbank.ports.ceph import CephAccess, RbdVolume
-from tests.rig.openstack import ceph
-from tests.rig.paths import CLONE
-from tests.rig.rig import Rig
+from tests.contract.ceph.clusters import Ceph
+from tests.rig.openstack.ceph import image_pool
+from tests.rig.openstack.ceph import pool as volume_pool
 
 ORDER = 16
 OBJECT = 1 << ORDER
@@ -32,6 +33,7 @@ class Pools:
     reader: CephAccess
     writer: CephAccess
     process: subprocess.Popen[bytes]
+    ceph: Ceph
 
     def admin(self, function: str, *arguments: object, **options: object) -> Any:
         """Calls a function of rig_ceph_admin.py."""
@@ -41,6 +43,17 @@ class Pools:
         result, error = pickle.load(self.process.stdout)
         assert not error, error
         return result
+
+    def query(self, prefix: str, **arguments: object) -> Any:
+        return json.loads(self.admin("command", prefix, format="json", **arguments))
+
+    @contextmanager
+    def new_pool(self, name: str, **options: object) -> Iterator[None]:
+        self.admin("command", "osd pool create", pool=name, pg_num=2, **options)
+        try:
+            yield
+        finally:
+            self.admin("command", "osd pool rm", pool=name, pool2=name, yes_i_really_really_mean_it=True)
 
     @contextmanager
     def another_client(self) -> Iterator[Pools]:
@@ -82,11 +95,11 @@ class Volume:
         self.call("create_snap", name_of(snapshot))
         return snapshot
 
-    def clone(self, snapshot: RbdVolume, clone_format: int = 2) -> Volume:
+    def clone(self, snapshot: RbdVolume, clone_format: int = 2, **options: object) -> Volume:
         if clone_format == 1:
             self.call("protect_snap", name_of(snapshot))
         child = Volume(self.pools, self.pools.volumes)
-        self.pools.admin("clone", *self.path, name_of(snapshot), *child.path, clone_format)
+        self.pools.admin("clone", *self.path, name_of(snapshot), *child.path, clone_format, **options)
         return child
 
 
@@ -99,21 +112,20 @@ def with_access(volume: RbdVolume, **changes: Any) -> RbdVolume:
 
 
 @contextmanager
-def own_pools(rig: Rig, folder: Path) -> Iterator[Pools]:
+def own_pools(ceph: Ceph, folder: Path) -> Iterator[Pools]:
     site = f"test-{uuid.uuid4().hex[:8]}"
-    for name, text in ceph.client_files(rig, site).items():
+    for name, text in ceph.client_files(site).items():
         (folder / name).write_text(text)
     reader, writer = (
-        read_access("rig", folder / "ceph.conf", folder / f"{kind}.keyring", [ceph.pool(site)])
+        read_access("rig", folder / "ceph.conf", folder / f"{kind}.keyring", [volume_pool(site)])
         for kind in ("read", "write")
     )
-    command = ["/usr/bin/python3", "-I", CLONE / "tests/rig/openstack/drivers/rig_ceph_admin.py", ceph.settings(rig)]
-    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process, ExitStack() as undo:
+    with (
+        subprocess.Popen(ceph.admin_command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process,
+        ExitStack() as undo,
+    ):
         undo.callback(process.kill)
-        pools = Pools(ceph.pool(site), ceph.image_pool(site), reader, writer, process)
+        pools = Pools(volume_pool(site), image_pool(site), reader, writer, process, ceph)
         for name in (pools.volumes, pools.images):
-            pools.admin("command", "osd pool create", pool=name, pg_num=2)
-            undo.callback(
-                pools.admin, "command", "osd pool rm", pool=name, pool2=name, yes_i_really_really_mean_it=True
-            )
+            undo.enter_context(pools.new_pool(name))
         yield pools

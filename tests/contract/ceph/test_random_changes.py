@@ -1,14 +1,15 @@
-"""Tests that every backup equals its snapshot, whatever happens to the image, the OSD and the job.
+"""Tests that every backup equals its snapshot, whatever happens to the image, the OSDs and the job.
 
-These tests kill the rig's OSD, so nothing else may use the rig meanwhile.
+These tests kill OSDs, so nothing else may use their Ceph meanwhile. With three OSDs (release.py), they also move PGs.
 """
 
 from __future__ import annotations
 
 import random
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from dataclasses import replace
+from functools import partial
 
 import pytest
 
@@ -16,26 +17,25 @@ from cinderbank.errors import DataCorrupt, Unavailable
 from cinderbank.ports.ceph import CEPH_UNAVAILABLE, CHANGE_MISSED, RbdVolume
 from cinderbank.ports.jobs import Transfer
 from tests.contract.ceph.backups import Backups, events
+from tests.contract.ceph.clusters import RELEASE, Ceph, data_pool
 from tests.contract.ceph.images import OBJECT, SIZE, Pools, name_of, with_access
-from tests.stage.required import required_rig
+from tests.contract.ceph.placement import Placement
 
 pytestmark = pytest.mark.nightly
 
 
 @contextmanager
-def osd_killer() -> Iterator[Callable[[], None]]:
-    """Yields what kills the OSD, and starts it again at the end."""
-    supervisor = required_rig().supervisor
+def osd_killer(ceph: Ceph) -> Iterator[Callable[..., None]]:
+    """Yields what kills OSDs, and starts them again at the end."""
     try:
-        yield lambda: supervisor.kill("ceph-osd")
+        yield ceph.kill_osds
     finally:
-        supervisor.start("ceph-osd")
-        supervisor.wait_ready("ceph-osd")
+        ceph.start_osds()
 
 
-def restart_osd() -> None:
-    with osd_killer() as kill:
-        kill()
+def restart_a_primary(pools: Pools, pool: str) -> None:
+    with osd_killer(pools.ceph) as kill:
+        kill(pools.query("osd map", pool=pool, object="any")["acting_primary"])
 
 
 def throttled(volume: RbdVolume) -> RbdVolume:
@@ -52,10 +52,10 @@ def kill_job(backups: Backups, transfer: Transfer, count: str) -> None:
 class Owner:
     """Changes a clone at random."""
 
-    def __init__(self, pools: Pools, dice: random.Random) -> None:
+    def __init__(self, pools: Pools, dice: random.Random, **options: object) -> None:
         parent = pools.create(pool=pools.images)
         parent.call("write", dice.randbytes(40 * OBJECT), 0)
-        self.dice, self.volume = dice, parent.clone(parent.snapshot())
+        self.dice, self.volume = dice, parent.clone(parent.snapshot(), **options)
         self.write()
         self.kept = [self.volume.snapshot()]
 
@@ -90,31 +90,70 @@ class Owner:
         self.volume.call("flatten")
 
 
-@pytest.mark.parametrize(("seed", "chunk_bytes"), [(1, OBJECT), (2, OBJECT // 2), (3, 2 * OBJECT)])
-def test_every_backup_equals_its_snapshot(backups: Backups, pools: Pools, seed: int, chunk_bytes: int) -> None:
+@pytest.fixture
+def pool(request: pytest.FixtureRequest, pools: Pools) -> Iterator[str]:
+    """The pool for the data of a volume."""
+    if request.param == "replicated":
+        yield pools.volumes
+        return
+    with pools.new_pool(name := data_pool(pools.volumes), pool_type="erasure"):
+        pools.admin("command", "osd pool set", pool=name, var="allow_ec_overwrites", val="true")
+        yield name
+
+
+def plan_moves(
+    pools: Pools, pool: str, seed: int, faults: list[str]
+) -> dict[int, Callable[[], AbstractContextManager[None]]]:
+    """Chooses a round for each change of placement. It has no other fault, and there are backups before and after it."""
+    data = Placement(pools, pool)
+    # Ceph balances reads only in replicated pools.
+    moves = [data.split, data.merge, data.backfill, Placement(pools, pools.volumes).balance_reads]
+    rounds = [number for number in range(2, len(faults) - 1) if not faults[number]]
+    return dict(zip(random.Random(seed).sample(rounds, len(moves)), moves, strict=True))
+
+
+CASES = [(1, OBJECT, "replicated"), (2, OBJECT // 2, "replicated"), (3, 2 * OBJECT, "replicated")]
+if RELEASE:
+    CASES.append((4, OBJECT, "erasure-coded"))
+
+
+@pytest.mark.parametrize(("seed", "chunk_bytes", "pool"), CASES, indirect=["pool"])
+def test_every_backup_equals_its_snapshot(
+    backups: Backups, pools: Pools, seed: int, chunk_bytes: int, pool: str
+) -> None:
     dice, backups.chunk_bytes = random.Random(seed), chunk_bytes
-    owner, skipping_backups = Owner(pools, dice), 0
+    owner, skipping_backups = Owner(pools, dice, data_pool=pool), 0
     small = [owner.write, owner.write, owner.write_zeros, owner.discard, owner.recreate_object]
     large = [owner.keep_snapshot, owner.revert, owner.extend] * 2 + [owner.revert, owner.flatten] + [owner.write] * 8
     faults = ["osd", "job", "job"] + [""] * (len(large) - 3)
     dice.shuffle(large)
     dice.shuffle(faults)
+    moves = plan_moves(pools, pool, seed, faults) if RELEASE else {}
+    restart_osd = partial(restart_a_primary, pools, pool)
     for number, (change, fault) in enumerate(zip(large, faults, strict=True)):
-        for each in [change, *dice.choices(small, k=dice.randrange(5))]:
-            each()
-        if fault == "job":
-            owner.write(24 * OBJECT)
-        snapshot = owner.volume.snapshot()
-        dice.choice(small)()
-        transfer = backups.begin(snapshot)
-        if fault == "job":
-            kill_job(backups, replace(transfer, image=throttled(snapshot)), "bytes_stored")
-            transfer = replace(transfer, attempt=2)
-        progress = backups.finish(transfer, restart_osd if fault == "osd" else dice.choice(small))
-        assert backups.content() == owner.volume.content(snapshot), (number, change.__name__, fault)
+        with moves.pop(number, nullcontext)():
+            for each in [change, *dice.choices(small, k=dice.randrange(5))]:
+                each()
+            if fault == "job":
+                owner.write(24 * OBJECT)
+            snapshot = owner.volume.snapshot()
+            dice.choice(small)()
+            transfer = backups.begin(snapshot)
+            if fault == "job":
+                kill_job(backups, replace(transfer, image=throttled(snapshot)), "bytes_stored")
+                transfer = replace(transfer, attempt=2)
+            progress = backups.finish(transfer, restart_osd if fault == "osd" else dice.choice(small))
+            assert backups.content() == owner.volume.content(snapshot), (number, change.__name__, fault)
         skipping_backups += progress.bytes_read is not None and progress.bytes_read < SIZE // 2
         owner.volume.call("remove_snap", name_of(snapshot))
-    assert skipping_backups >= 5
+    assert not moves
+    if pool == pools.volumes:
+        assert skipping_backups >= 5
+    else:
+        assert Placement(pools, pool).is_erasure_coded() and not skipping_backups
+    new = pools.create(backups.last.size_bytes, data_pool=pool)
+    backups.restore(new.target())
+    assert new.content() == backups.content()
 
 
 def test_a_broken_stamp_is_found_within_30_backups(backups: Backups, pools: Pools) -> None:
@@ -151,7 +190,7 @@ def test_an_osd_that_stays_down_is_given_up(backups: Backups, pools: Pools, dire
     volume.call("write", random.Random(1).randbytes(4 * SIZE), 0)
     snapshot, conf = volume.snapshot(), f"{pools.reader.conf}rados_osd_op_timeout = 2\n"
     backups.back_up(snapshot)
-    with osd_killer() as kill, pytest.raises(Unavailable, match="timed out") as raised:
+    with osd_killer(pools.ceph) as kill, pytest.raises(Unavailable, match="timed out") as raised:
         if direction == "backup":
             backups.back_up(with_access(snapshot, conf=conf), kill)
         else:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import signal
 import socket
 from collections.abc import Iterator
@@ -26,7 +25,8 @@ EMPTY = bytes(SIZE)
 def other(pools: Pools) -> CephAccess:
     """The write key of the second cluster."""
     client, caps = f"client.{pools.images}", ["mon", "profile rbd", "osd", f"profile rbd pool={pools.images}"]
-    [entry] = json.loads(pools.admin("command", "auth get-or-create", entity=client, caps=caps, format="json"))
+    pools.ceph.create_key("auth", "get-or-create", client, *caps)
+    [entry] = pools.query("auth get", entity=client)
     return CephAccess("other", pools.writer.conf, client, entry["key"], (pools.images,))
 
 

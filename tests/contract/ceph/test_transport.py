@@ -80,6 +80,17 @@ def test_only_changed_objects_are_read(
     assert (progress.bytes_read, progress.bytes_stored) == (SIZE, 0)
 
 
+def test_a_change_that_only_the_object_version_shows_is_backed_up_and_restored(backups: Backups, pools: Pools) -> None:
+    volume, new = filled(pools.create()), pools.create()
+    backups.back_up(volume.snapshot())
+    pools.admin("write_in_same_second", *volume.path, 7, b"changed")
+    progress = backups.back_up(volume.snapshot())
+    backups.restore(new.target())
+    assert new.call("read", 7 * OBJECT, 7) == b"changed"
+    assert new.content() == volume.content()
+    assert progress.bytes_read == bytes_to_read([7], 1)
+
+
 def test_a_clone_has_the_data_of_its_parent(backups: Backups, pools: Pools) -> None:
     parent = filled(pools.create(len(NOISE), pools.images))
     clone = parent.clone(parent.snapshot(), clone_format=1)

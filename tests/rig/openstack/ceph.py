@@ -13,7 +13,7 @@ from tests.rig import namespace
 from tests.rig.commands import CommandFailed, run
 from tests.rig.openstack.databases import answers
 from tests.rig.openstack.template import render
-from tests.rig.part import Part
+from tests.rig.part import Environment, Part
 from tests.rig.service import Service, ServiceFailed
 
 if TYPE_CHECKING:
@@ -37,6 +37,15 @@ def folder(rig: Rig) -> Path:
 def settings(rig: Rig) -> Path:
     """The ceph.conf that every client names: there is none in the machine's /etc/ceph."""
     return folder(rig) / "ceph.conf"
+
+
+def variables(rig: Rig) -> dict[str, str]:
+    """For every Ceph program. Some ignore --conf, and without `mon host` they look for monitors in DNS."""
+    return {"CEPH_CONF": str(settings(rig))}
+
+
+def _run(rig: Rig, *words: str | Path | int, timeout_seconds: float = 600) -> str:
+    return run(*words, env=variables(rig), timeout_seconds=timeout_seconds)
 
 
 def pool(site: str) -> str:
@@ -68,8 +77,8 @@ def services(rig: Rig) -> list[Service]:
 
 def ceph(rig: Rig, *words: object) -> str:
     """Runs `ceph WORDS`; needs the monitor up, else it ends after the connect timeout."""
-    return run(
-        "ceph", "--conf", settings(rig), "--connect-timeout", 60, *map(str, words),
+    return _run(
+        rig, "ceph", "--conf", settings(rig), "--connect-timeout", 60, *map(str, words),
         timeout_seconds=180,
     )  # fmt: skip
 
@@ -123,8 +132,8 @@ def make_pool(rig: Rig, name: str) -> None:
 
 def rbd_parent(rig: Rig, pool_name: str, image: str) -> str:
     """`pool/image@snapshot`, or nothing. CommandFailed without such an image."""
-    said = run(
-        "rbd", "--conf", settings(rig), "info", "--format", "json", f"{pool_name}/{image}",
+    said = _run(
+        rig, "rbd", "--conf", settings(rig), "info", "--format", "json", f"{pool_name}/{image}",
         timeout_seconds=60,
     )  # fmt: skip
     parent = json.loads(said).get("parent")
@@ -133,7 +142,7 @@ def rbd_parent(rig: Rig, pool_name: str, image: str) -> str:
 
 def empty_trash(rig: Rig, pool_name: str) -> None:
     """CommandFailed when an image in it still has clones."""
-    run("rbd", "--conf", settings(rig), "trash", "purge", pool_name, timeout_seconds=180)
+    _run(rig, "rbd", "--conf", settings(rig), "trash", "purge", pool_name, timeout_seconds=180)
 
 
 def start_radosgw(rig: Rig, access_key: str, secret_key: str) -> str:
@@ -145,15 +154,15 @@ def start_radosgw(rig: Rig, access_key: str, secret_key: str) -> str:
     rig.supervisor.start(RADOSGW)
     rig.wait_ready(RADOSGW)
     try:
-        run("radosgw-admin", "--conf", settings(rig), "user", "info", "--uid", RADOSGW_USER, timeout_seconds=240)
+        _run(rig, "radosgw-admin", "--conf", settings(rig), "user", "info", "--uid", RADOSGW_USER, timeout_seconds=240)
     except CommandFailed:
         add_radosgw_user(rig, RADOSGW_USER, access_key, secret_key)
     return f"http://127.0.0.1:{rig.ports['ceph-radosgw']}"
 
 
 def add_radosgw_user(rig: Rig, name: str, access_key: str, secret_key: str) -> None:
-    run(
-        "radosgw-admin", "--conf", settings(rig), "user", "create", "--uid", name, "--display-name", name,
+    _run(
+        rig, "radosgw-admin", "--conf", settings(rig), "user", "create", "--uid", name, "--display-name", name,
         "--access-key", access_key, "--secret-key", secret_key, timeout_seconds=60,
     )  # fmt: skip
 
@@ -208,17 +217,17 @@ def _make_monitor(rig: Rig) -> None:
     data.mkdir()
     keyring = folder(rig) / "mon.keyring"
     # os-brick pastes the administrator's keyring into a ceph.conf, so only the monitor's copy has the capabilities.
-    run("ceph-authtool", "--create-keyring", _admin_keyring(rig), "--gen-key", "--name", "client.admin")
+    _run(rig, "ceph-authtool", "--create-keyring", _admin_keyring(rig), "--gen-key", "--name", "client.admin")
     capabilities = "".join(f'caps {kind} = "allow *"\n' for kind in ("mon", "osd", "mgr"))
     keyring.write_text(_admin_keyring(rig).read_text() + capabilities)
-    run("ceph-authtool", keyring, "--gen-key", "--name", "mon.", "--cap", "mon", "allow *")
+    _run(rig, "ceph-authtool", keyring, "--gen-key", "--name", "mon.", "--cap", "mon", "allow *")
     monmap = folder(rig) / "monmap"
-    run(
-        "monmaptool", "--create", "--clobber", "--addv", "a", _monitor_addresses(rig),
+    _run(
+        rig, "monmaptool", "--create", "--clobber", "--addv", "a", _monitor_addresses(rig),
         "--fsid", _kept_uuid(rig, "fsid"), monmap,
     )  # fmt: skip
-    run(
-        "ceph-mon", "--conf", settings(rig), "--mkfs", "--id", "a",
+    _run(
+        rig, "ceph-mon", "--conf", settings(rig), "--mkfs", "--id", "a",
         "--monmap", monmap, "--keyring", keyring,
     )  # fmt: skip
     made.touch()
@@ -234,7 +243,7 @@ def _make_osd(rig: Rig) -> None:
     osd_uuid = _kept_uuid(rig, "osd.uuid")
     ceph(rig, "osd", "new", osd_uuid, 0)  # the same id again is no error
     _keep_daemon_keyring(rig, "osd.0", data / "keyring")
-    run("ceph-osd", "--conf", settings(rig), "--id", 0, "--mkfs", "--osd-uuid", osd_uuid)
+    _run(rig, "ceph-osd", "--conf", settings(rig), "--id", 0, "--mkfs", "--osd-uuid", osd_uuid)
     made.touch()
 
 
@@ -255,6 +264,7 @@ def _monitor(rig: Rig) -> Service:
         name="ceph-mon",
         argv=("ceph-mon", "--conf", str(settings(rig)), "-f", "--id", "a"),
         cwd=folder(rig),
+        env=variables(rig),
         log=rig.log("ceph-mon"),
         ports=(port, rig.ports["ceph-mon-v1"]),
         ready=in_quorum,
@@ -276,6 +286,7 @@ def _daemon(rig: Rig, kind: str, name: str) -> Service:
         name=f"ceph-{kind}",
         argv=(f"ceph-{kind}", "--conf", str(settings(rig)), "-f", "--id", name),
         cwd=folder(rig),
+        env=variables(rig),
         log=rig.log(f"ceph-{kind}"),
         ready=up,
         stop_timeout_seconds=20,  # an OSD writes out what it holds: up to 15 s
@@ -285,8 +296,8 @@ def _daemon(rig: Rig, kind: str, name: str) -> Service:
 def _osd_asked(rig: Rig) -> bool:
     """Whether the OSD process answers: the monitor calls a killed one up for some time more."""
     try:
-        said = run(
-            "ceph", "--admin-daemon", folder(rig) / "run" / "osd.0.asok", "status",
+        said = _run(
+            rig, "ceph", "--admin-daemon", folder(rig) / "run" / "osd.0.asok", "status",
             timeout_seconds=60,
         )  # fmt: skip
     except CommandFailed:
@@ -300,6 +311,7 @@ def _radosgw(rig: Rig) -> Service:
         name=RADOSGW,
         argv=("radosgw", "--conf", str(settings(rig)), "--name", "client.rgw.a", "-f"),
         cwd=folder(rig),
+        env=variables(rig),
         log=rig.log(RADOSGW),
         ports=(port,),
         ready=lambda: answers(port) is not None,
@@ -307,8 +319,12 @@ def _radosgw(rig: Rig) -> Service:
     )
 
 
+def _environment(rig: Rig) -> Environment:
+    return {name: (value, "") for name, value in variables(rig).items()} if wanted(rig) else {}
+
+
 def part() -> Part:
     return Part(
         "ceph", needs=("packages", "namespace"), services=services, before_start=before_start,
-        start=start,
+        start=start, environment=_environment,
     )  # fmt: skip

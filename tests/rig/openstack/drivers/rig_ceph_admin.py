@@ -8,6 +8,7 @@ It reads pickled calls of the functions below from stdin, and writes their resul
 import json
 import pickle
 import sys
+import time
 import traceback
 from functools import cache
 
@@ -31,9 +32,9 @@ def create(pool, name, size, **options):
     rbd.RBD().create(pool_named(pool), name, size, **options)
 
 
-def clone(parent_pool, parent, snapshot, pool, name, clone_format):
+def clone(parent_pool, parent, snapshot, pool, name, clone_format, **options):
     cluster.conf_set("rbd_default_clone_format", str(clone_format))
-    rbd.RBD().clone(pool_named(parent_pool), parent, snapshot, pool_named(pool), name)
+    rbd.RBD().clone(pool_named(parent_pool), parent, snapshot, pool_named(pool), name, **options)
 
 
 def change(pool, name, method, *arguments):
@@ -91,6 +92,21 @@ def end_watches():
 
 def write_object(pool, name, data):
     pool_named(pool).write(name, data)
+
+
+def write_in_same_second(pool, name, number, data):
+    """Overwrites the start of the image's object with this number, so that its size and its time stay the same."""
+    with (
+        rbd.Image(pool_named(pool), name, read_only=True) as image,
+        cluster.open_ioctx2(image.data_pool_id()) as context,
+    ):
+        context.set_self_managed_snap_write([each["id"] for each in image.list_snaps()])
+        key = f"{image.block_name_prefix()}.{number:016x}"
+        size, modified = context.stat(key)
+        with rados.WriteOpCtx() as write:
+            write.write(data, 0)
+            context.operate_write_op(write, key, mtime=int(time.mktime(modified)))
+        assert context.stat(key) == (size, modified)
 
 
 cluster.connect()
