@@ -1,20 +1,21 @@
 """Puts an image with the code of this tree into the rig's registry, in seconds.
 
-It is the image of `make image`, which is cached until a dependency changes, with one more layer that replaces our package.
+It is the image of `make image`, which is cached until a dependency changes, with one more layer that has the changed
+files of our package. The other files keep their bytecode, which is that of the image's Python.
 """
 
 from __future__ import annotations
 
-import compileall
 import gzip
 import hashlib
 import json
 import os
 import shutil
 import sys
+import tarfile
 import tempfile
+from functools import cache
 from pathlib import Path
-from py_compile import PycInvalidationMode
 from typing import Any
 
 from tests.rig import loopback, node
@@ -23,7 +24,7 @@ from tests.rig.locks import exclusive
 from tests.rig.paths import CLONE
 from tests.rig.rig import Rig
 
-PACKAGE = "app/.venv/lib/python3.11/site-packages/cinderbank"
+SOURCE = CLONE / "operator/cinderbank"
 
 
 def push(rig: Rig) -> str:
@@ -31,12 +32,10 @@ def push(rig: Rig) -> str:
     base = _base(rig)
     with tempfile.TemporaryDirectory() as temporary:
         root, image = Path(temporary, "root"), Path(temporary, "image")
-        shutil.copytree(CLONE / "operator/cinderbank", root / PACKAGE, ignore=shutil.ignore_patterns("__pycache__"))
-        (root / PACKAGE / ".wh..wh..opq").touch()  # hides what the layers below have in this folder
+        _write_changes(base, root)
         tag = _sha256(base.name.encode() + _packed(root))[:16]
         name = f"{node.registry(rig)}/tree:{tag}"
         if not loopback.answers(f"http://{node.registry(rig)}/v2/tree/tags/list", with_text=tag.encode()):
-            compileall.compile_dir(root, quiet=1, invalidation_mode=PycInvalidationMode.UNCHECKED_HASH)
             _add_layer(base, _packed(root), image)
             run("skopeo", "copy", "--dest-tls-verify=false", f"dir:{image}", f"docker://{name}")
     return name
@@ -52,6 +51,33 @@ def _base(rig: Rig) -> Path:
             archive = CLONE / "dist/cinderbank-image.tar"
             run("skopeo", "copy", "--dest-compress", f"docker-archive:{archive}", f"dir:{folder}")
     return folder
+
+
+@cache
+def _installed(base: Path) -> tuple[str, dict[Path, bytes]]:
+    """Return the folder of our package in the image, and its files without the bytecode."""
+    digest = json.loads((base / "manifest.json").read_text())["layers"][-1]["digest"]
+    folders, files = set(), {}
+    with tarfile.open(base / digest.removeprefix("sha256:"), "r|*") as layer:
+        for entry in layer:
+            before, package, name = entry.name.partition("/site-packages/cinderbank/")
+            if package and entry.isfile() and "__pycache__" not in name and (file := layer.extractfile(entry)):
+                folders.add(before + package)
+                files[Path(name)] = file.read()
+    [folder] = folders
+    return folder, files
+
+
+def _write_changes(base: Path, root: Path) -> None:
+    folder, old = _installed(base)
+    sources = (each for each in SOURCE.rglob("*") if each.is_file() and "__pycache__" not in each.parts)
+    new = {each.relative_to(SOURCE): each.read_bytes() for each in sources}
+    changes = {name: content for name, content in new.items() if old.get(name) != content}
+    changes |= {name.with_name(f".wh.{name.name}"): b"" for name in old.keys() - new.keys()}  # hides the file
+    (root / folder).mkdir(parents=True)
+    for name, content in changes.items():
+        (root / folder / name).parent.mkdir(parents=True, exist_ok=True)
+        (root / folder / name).write_bytes(content)
 
 
 def _add_layer(base: Path, layer: bytes, image: Path) -> None:
