@@ -5,6 +5,7 @@ import json
 from cinderbank.errors import Forbidden, Unavailable
 from cinderbank.kube.paths import object_path
 from tests.life.clock import MINUTE
+from tests.life.messages import mentions
 from tests.life.policy_commands import Scene
 
 PLAN_ALL = "restore --all --site site-a --dry-run"
@@ -25,13 +26,13 @@ def _points(scene):
 
 def a_plan_has_what_the_bank_has_now(scene):
     backup_id = _backup_without_object(scene)
-    assert "backups that bank/main had" in scene.runs("get volumes") and backup_id not in _points(scene)
+    assert mentions(scene.runs("get volumes"), "catalog", "bank/main", "ago") and backup_id not in _points(scene)
     said = scene.runs(PLAN_ALL)
     assert backup_id in said and "may lack" not in said, said
     scene.team.bank().delete("site-a", backup_id)
     assert "files" not in scene.runs(PLAN_ALL)
     said = scene.runs("restore --all --site site-b", 64)
-    assert "no backups of site site-b" in said and "choose a site" not in said, said
+    assert mentions(said, "no backups", "site-b") and "choose a site" not in said, said
 
 
 def a_deletion_finds_a_backup_that_is_not_listed_yet(scene):
@@ -50,7 +51,7 @@ def a_plan_warns_if_the_user_may_not_request_a_sync(scene):
 
     scene.kube.answer = refusing
     said = scene.runs(PLAN_ALL)
-    assert "may lack backups made after" in said and "cannot patch backupbanks" in said, said
+    assert mentions(said, "bank/main", "may lack", "after") and "cannot patch backupbanks" in said, said
 
 
 def a_failed_sync_is_not_taken_for_a_complete_list(scene):
@@ -60,7 +61,7 @@ def a_failed_sync_is_not_taken_for_a_complete_list(scene):
 
 def a_command_does_not_wait_for_ever_for_the_operator(scene):
     scene.site.clock.on_sleep = scene.site.clock.advance
-    assert "has not finished within 60 seconds" in scene.runs("delete wal --all --bank main --dry-run")
+    assert mentions(scene.runs("delete wal --all --bank main --dry-run"), "operator", "60 seconds")
 
 
 def retention_removes_recovery_points_without_a_sync(scene):

@@ -19,6 +19,7 @@ from cinderbank.ui.object_cache import item_of
 from tests.life.clock import DAY, HOUR, MINUTE
 from tests.life.control_plane import STATEFUL_SETS
 from tests.life.forks import in_fork
+from tests.life.messages import mentions
 from tests.life.site import Site
 from tests.life.team import Team
 
@@ -129,7 +130,7 @@ def a_second_rollback_is_deliberate_and_an_undo_never_toggles(shop):
     shop.write("again")
     shop.runs(REPLACE)
     shop.has("second")
-    assert "would leave out wal" in shop.runs("restore --statefulset db --undo --yes", 64)
+    assert mentions(shop.runs("restore --statefulset db --undo --yes", 64), "leave out", "wal")
     shop.runs(UNDO)
     said = shop.runs(UNDO)
     shop.has("again")
@@ -178,13 +179,11 @@ def a_stateful_set_needs_backups_of_its_replicas_but_not_of_idle_ones(shop):
             claim_path("team"), {"metadata": {"name": name}, "spec": merged(claim["spec"], {"volumeName": None})}
         )
     said = shop.runs("restore --statefulset db --replace --yes")
-    assert (
-        "scaled-down replicas have no matching backup, and are not changed: data-db-1" in said and "extra" not in said
-    )
+    assert mentions(said, "scaled-down", "not changed", "data-db-1") and "extra" not in said
     shop.has("second", "live")
     shop.kube.merge_patch(f"{STATEFUL_SETS}/db", {"spec": {"replicas": 2}})
     assert "Not possible: data-db-1" in shop.runs("restore --statefulset db --replace --yes", 1)
-    assert "has no StatefulSet 'bd'" in shop.runs("restore --statefulset bd --replace --yes", 65)
+    assert mentions(shop.runs("restore --statefulset bd --replace --yes", 65), "no StatefulSet", "bd")
     assert len(shop.restores()) == 1
 
 
@@ -235,7 +234,7 @@ def a_missing_right_is_named(shop):
 
     urllib3.PoolManager.urlopen = refusing
     for plural in ("pods", "persistentvolumeclaims"):
-        assert f"permission to list {plural} in namespace team" in shop.runs(REPLACE, 66)
+        assert mentions(shop.runs(REPLACE, 66), f"list {plural}", "namespace team")
     assert not shop.restores()
 
 
@@ -319,7 +318,7 @@ def an_empty_volume_does_not_count_as_restored(shop):
     shop.kube.create(collection_path("VolumeRestore", "team"), body)
     shop.runs("wait restore/empty")
     shop.site.run(6 * MINUTE)
-    assert "so the volume is empty" in shop.runs("describe restore/empty") and "CreatedEmpty" in shop.runs(
+    assert mentions(shop.runs("describe restore/empty"), "Data:", "no backup", "empty") and "CreatedEmpty" in shop.runs(
         "get restores"
     )
     assert shop.shown() == (["new", "wal"], [], [])
@@ -328,7 +327,7 @@ def an_empty_volume_does_not_count_as_restored(shop):
 
 def each_namespace_restores_with_its_own_bank(shop):
     shop.lose_the_cluster()
-    assert "it has PVCs of: team" in shop.runs("restore --all --claims -n spare --yes", 64)
+    assert mentions(shop.runs("restore --all --claims -n spare --yes", 64), "spare", "PVCs", "team")
     said = shop.runs(f"{RESERVE} --map-namespace team=nowhere", 1)
     assert "cinderbank init -n nowhere" in said and not shop.restores()
     shop.runs(f"{RESERVE} --map-namespace team=spare --map-class old=fast --map-zone a=nova --map-type b=ssd")

@@ -137,8 +137,8 @@ def _give_keys(life, namespace, *banks):
         life.kube.merge_patch(object_path("BackupBank", namespace, name), {"spec": {"encryption": encryption}})
 
 
-def _newest_backup(life):
-    return life.is_calm() and next(iter(life.team.whole(life.any_disk())), False)
+def _newest_backup(life, disk=None):
+    return life.is_calm() and next(iter(life.team.whole(disk or life.any_disk())), False)
 
 
 def delete_a_backup_in_the_bank(life):
@@ -158,8 +158,8 @@ def delete_a_volume_backup(life):
     return bool(found)
 
 
-def damage_a_backup_and_check(life):
-    if backup := _newest_backup(life):
+def damage_a_backup_and_check(life, disk=None):
+    if backup := _newest_backup(life, disk):
         objects, index = life.site.stores["cinderbank"].objects, layout.index_prefix(SITE, backup.id, backup.volume_id)
         for key in [key for key in objects if key.startswith(index)]:
             life.site.stores["cinderbank"].lose(key)

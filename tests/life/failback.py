@@ -9,6 +9,7 @@ from cinderbank.kube.paths import object_path
 from tests.fakes.s3_server import serving
 from tests.life.claim_commands import REPLACE, UNDO, Shop
 from tests.life.clock import DAY, MINUTE
+from tests.life.messages import mentions
 from tests.life.other_site import POLICY, OtherSite, run_policy
 
 prepare = Shop
@@ -101,7 +102,7 @@ def _protected(other, *words):
 def one_command_protects_b(shop):
     with _after_the_runbook(shop) as other:
         assert "init --failover-from lost --site NAME --bank main`" in other.runs("schedule", "--all", code=66).text
-        assert "give this one a new name" in other.runs(*PROTECT, "--site=site-a", code=64).text
+        assert mentions(other.runs(*PROTECT, "--site=site-a", code=64).text, "--site site-a", "new name")
         assert "needs --site" in other.runs(*PROTECT[:2], code=64).text
         assert "no namespace has" in other.runs(*PROTECT, "-A", "--failover-from=other", code=66).text
         other.runs(*PROTECT, "--dry-run")
@@ -109,9 +110,9 @@ def one_command_protects_b(shop):
         assert _protected(other, "-A") == _protected(other) == ["db"]
 
         other.runs("restore", "files", "--bank=lost", "--yes", "--wait")
-        assert "No policy backs up these restored volumes" in other.runs(*PROTECT, code=1).text
+        assert mentions(other.runs(*PROTECT, code=1).text, "No policy", "restored")
         other.kube.merge_patch(POLICY, {"spec": {"suspend": True}})
-        assert "policy/db is suspended" in other.runs(*PROTECT, code=1).text
+        assert mentions(other.runs(*PROTECT, code=1).text, "policy/db", "suspended")
         other.kube.remove(POLICY)
         assert _protected(other) == ["restored", "restored-2"]
 
@@ -120,14 +121,14 @@ def a_volume_that_came_through_the_writable_bank_must_be_protected_too(shop):
     with _after_the_runbook(shop) as other:
         _protected(other)
         other.runs("restore", "files", "--bank=main", "--site=site-a", "--yes", "--wait")
-        assert "No policy backs up these restored volumes" in other.runs(*PROTECT, code=1).text
+        assert mentions(other.runs(*PROTECT, code=1).text, "No policy", "restored")
 
 
 def b_is_protected_again_after_a_rollback(shop):
     with _after_the_runbook(shop) as other:
         _protected(other)
         other.runs(*REPLACE.split(), "--bank=lost")
-        assert "The restored volumes are protected" in other.runs(*PROTECT).text
+        assert mentions(other.runs(*PROTECT).text, "restored", "protected")
 
 
 def an_exercise_with_an_encrypted_bank_ends_when_b_deletes_its_backups(shop):

@@ -15,6 +15,7 @@ from tests.life.claim_commands import RESERVE as RUNBOOK
 from tests.life.claim_commands import _kill_at_every_request
 from tests.life.clock import HOUR, MINUTE
 from tests.life.control_plane import PODS
+from tests.life.messages import mentions
 from tests.life.site import Site
 from tests.life.team import Team
 
@@ -154,7 +155,7 @@ def a_mapped_namespace_keeps_the_labels_of_the_controller(scene):
     created = {"pg-1": CNPG, "pg-x7kq": merged(RANDOM_NAMES, {"labels": {"db.example.com/namespace": "old"}})}
     scene.lose(created)
     said = scene.runs(f"{RUNBOOK} --map-namespace old=team")
-    assert "names the old namespace" in said and "find their data: team/pg-x7kq." in said
+    assert mentions(said, "label", "old namespace") and "find their data: team/pg-x7kq." in said
     scene.offers(created)
 
 

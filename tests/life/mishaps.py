@@ -11,6 +11,7 @@ from cinderbank.kube.paths import collection_path, object_path, secret_path
 from cinderbank.model import API_VERSION
 from tests.life.clock import HOUR, MINUTE
 from tests.life.forks import in_fork
+from tests.life.messages import mentions
 from tests.life.site import Site
 from tests.life.team import DISKS, Team
 
@@ -216,8 +217,8 @@ def commands_refuse_a_read_only_bank(shop):
         "schedule files --dry-run",
         "schedule --name db --now",
     ):
-        assert "bank/main is read-only" in shop.runs(words, REFUSED), words
-    assert "Warning: bank/main is read-only" in shop.runs("schedule files -o yaml")
+        assert mentions(shop.runs(words, REFUSED), "bank/main", "read-only"), words
+    assert mentions(shop.runs("schedule files -o yaml"), "Warning:", "bank/main", "read-only")
     assert [(each["metadata"]["name"], each["spec"]) for each in shop.site.all(BACKUP, POLICY)] == before
     shop.runs("schedule --name db --set suspend=false --dry-run")
     shop.runs("schedule --name db --bank offsite --now --dry-run")

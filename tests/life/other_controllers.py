@@ -10,6 +10,7 @@ from tests.life import claim_commands
 from tests.life.claim_commands import REPLACE, UNDO
 from tests.life.clock import MINUTE
 from tests.life.control_plane import PODS, STATEFUL_SETS, is_deleting, name_of
+from tests.life.messages import mentions
 
 CLAIM = claim_path("team", "data-db-0")
 FINALIZER = "snapshot.storage.kubernetes.io/pvc-as-source-protection"
@@ -21,9 +22,9 @@ def _says(shop, words, code=0):
     return " ".join(shop.runs(words, code).split())
 
 
-def _is_refused(shop, why, words=REPLACE):
+def _is_refused(shop, *facts, words=REPLACE):
     before = list(shop.site.plane.history)
-    assert why in _says(shop, words, 1)
+    assert mentions(shop.runs(words, 1), *facts)
     shop.site.run(MINUTE)
     assert shop.site.plane.history == before and not any(map(is_deleting, shop.kube.stored(claim_path("team"))))
 
@@ -64,7 +65,7 @@ def a_controller_that_is_always_first_does_not_get_the_name(shop):
     _before_each_new_claim(shop, sync)
     for words, data in ((REPLACE, "second"), (UNDO, "live")):
         said = _says(shop, words)
-        assert "The Pods are ready again: pod/db-0" in said and "Kubernetes API" not in said
+        assert mentions(said, "ready again", "pod/db-0") and "Kubernetes API" not in said
         assert ("is a full backup" in said) == (words == REPLACE)
         shop.has(data)
         claim = shop.kube.get(CLAIM)
@@ -87,9 +88,9 @@ def a_fitting_claim_that_passes_a_failed_guard_is_no_error(shop):
 def a_template_that_does_not_fit_is_refused_in_every_mode(shop):
     shop.kube.merge_patch(f"{STATEFUL_SETS}/db", {"spec": {"volumeClaimTemplates": [merged(_template(shop), LARGER)]}})
     for how in ("--statefulset db", "--claim data-db-0", "-l app=db"):
-        _is_refused(shop, "--size-gib 5", f"restore {how} --replace --yes")
+        _is_refused(shop, "--size-gib 5", words=f"restore {how} --replace --yes")
     shop.runs(f"{REPLACE} --size-gib 5")
-    _is_refused(shop, "--cascade=orphan", UNDO)
+    _is_refused(shop, "--cascade=orphan", words=UNDO)
 
 
 def a_foreign_finalizer_stops_the_plan_and_a_manifest(shop):
@@ -143,11 +144,11 @@ def a_full_quota_is_enough_but_an_exceeded_one_is_not(shop):
 
     _before_each_new_claim(shop, admit)
     limit = len(shop.kube.stored(claim_path("team"))) - 1
-    _is_refused(shop, f"the quota count limits persistentvolumeclaims to {limit}")
+    _is_refused(shop, "quota count", "persistentvolumeclaims", str(limit))
     limit += 1
     path, key = "/api/v1/namespaces/team/resourcequotas/size", "fast.storageclass.storage.k8s.io/requests.storage"
     shop.kube.put(path, {"metadata": {"name": "size"}, "spec": {"hard": {key: "2G"}}, "status": {"used": {key: "2Gi"}}})
-    _is_refused(shop, "the quota size limits")
+    _is_refused(shop, "quota size", "requests.storage")
     shop.kube.merge_patch(path, {"spec": {"hard": {key: "2048Mi"}}})
     shop.runs(REPLACE)
     shop.has("second")
@@ -176,7 +177,7 @@ def a_swap_that_cannot_bind_is_reverted_by_cancel_and_by_time(shop):
 def the_command_tells_that_a_pod_does_not_start_and_its_repetition_swaps_nothing(shop):
     plane, run = shop.site.plane, shop.site.plane._run
     plane._run = lambda path, pod: is_deleting(pod) and run(path, pod)
-    assert "the Pods are not ready: pod/db-0 (Pending)" in _says(shop, f"{REPLACE} --timeout 5m", 75)
+    assert mentions(_says(shop, f"{REPLACE} --timeout 5m", 75), "not ready", "pod/db-0 (Pending)")
     assert "not ready" in _says(shop, f"wait {shop.names()[0]} --timeout 5s", 75)
     plane._run, shop.kube.is_stirred = run, True
-    assert "The Pods are ready again" in _says(shop, REPLACE) and shop.phases() == ["Completed"] * 2
+    assert mentions(_says(shop, REPLACE), "ready again", "pod/db-0") and shop.phases() == ["Completed"] * 2

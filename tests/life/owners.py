@@ -11,6 +11,7 @@ from cinderbank.errors import Unavailable
 from cinderbank.kube.paths import namespace_path, object_path
 from tests.life.clock import DAY, HOUR, MINUTE
 from tests.life.cluster import serve
+from tests.life.messages import mentions
 from tests.life.rebuilt import PLACES, Scene
 from tests.life.second_cluster import SecondCluster
 
@@ -92,7 +93,7 @@ def a_copy_deletes_only_its_own(scene, **options):
 
     _apply_the_bank_again(scene, copy, site="staging")
     copy.run(2 * HOUR)
-    assert before <= scene.stored() and "belongs to site staging" in _retention_of(copy).message
+    assert before <= scene.stored() and mentions(_retention_of(copy).message, "site-a", "site staging")
 
 
 def a_copy_deletes_none_of_an_earlier_release(scene):
@@ -119,7 +120,7 @@ def a_cluster_restored_with_status_takes_over(scene):
     scene.run(MINUTE)
     new = SecondCluster(scene.site, random.Random(2))
     new.run(3 * DAY, may_doze=True)
-    assert before <= scene.stored() and "set spec.retention.adopt to Prune" in _retention_of(new).message
+    assert before <= scene.stored() and mentions(_retention_of(new).message, "spec.retention.adopt", "Prune")
 
     new.change("VolumeBackupPolicy", "nightly", retention={"adopt": "Prune"})
     new.run(15 * MINUTE)

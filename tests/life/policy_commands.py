@@ -6,6 +6,7 @@ from cinderbank.errors import Forbidden
 from cinderbank.kube.paths import claim_path, object_path
 from tests.life.clock import MINUTE
 from tests.life.control_plane import STATEFUL_SETS
+from tests.life.messages import mentions
 from tests.life.site import Site
 from tests.life.team import Team
 
@@ -39,16 +40,16 @@ def a_stateful_set_is_scheduled_without_its_neighbor(scene):
     scene.kube.merge_patch(f"{STATEFUL_SETS}/db", {"spec": {"selector": {"matchLabels": labels}}})
     assert "kubectl label pvc -n team data-db-0 app=db role=server" in scene.runs(words, 64)
     scene.kube.merge_patch(claim_path("team", "data-db-0"), {"metadata": {"labels": labels}})
-    assert "selects other volumes" in scene.runs("schedule --statefulset db", 64)
+    assert mentions(scene.runs("schedule --statefulset db", 64), "policy/db", "other volumes", "--name")
     assert "no StatefulSet 'absent'" in scene.site.command("schedule", "--statefulset=absent").text
     assert "role: server" in scene.runs(f"{words} -o yaml")
     for _ in range(2):
-        assert "Selects: PVCs labeled app=db,role=server" in scene.runs(words)
+        assert mentions(scene.runs(words), "Selects:", "PVCs", "app=db,role=server")
         scene.site.run(3 * MINUTE)
     made = [it["status"] for it in scene.site.all("VolumeBackup") if it["metadata"]["name"].startswith("mine-")]
     volume = scene.team.disks["data-db-0"].volume
     assert [(it["phase"], it["source"]["volumeID"]) for it in made] == [("Completed", volume.id)] * 2
-    assert "do not keep are deleted" in scene.runs("schedule --name mine --at 3:30 --keep-daily 7 --yes")
+    assert mentions(scene.runs("schedule --name mine --at 3:30 --keep-daily 7 --yes"), "backups", "rules", "deleted")
     said = scene.runs("describe policy/mine")
     assert "every day at 03:30" in said and "Keeps: 7 daily" in said, said
 
@@ -83,9 +84,7 @@ def describe_shows_the_backups_that_no_rule_covers(scene):
         scene.runs(f"restore --statefulset db {option} --yes")
         scene.site.run(MINUTE)
         scene.run_policy()
-    assert "VolumesNotSelected: the retention rules are not applied to 1 VolumeBackups" in scene.runs(
-        "describe policy/db"
-    )
+    assert mentions(scene.runs("describe policy/db"), "VolumesNotSelected", "1 VolumeBackups")
 
 
 prepare = Scene

@@ -9,6 +9,7 @@ from cinderbank.model import API_VERSION
 from tests.life import events
 from tests.life.clock import DAY, HOUR, MINUTE
 from tests.life.life import Life
+from tests.life.messages import mentions
 
 PLACES = {"cloudCredentialsRef": {"secretName": "openstack", "cloudName": "openstack"}, "bankRef": {"name": "main"}}
 
@@ -206,7 +207,7 @@ def commands_schedule_and_delete(scene):
 
     runs("-n spare delete data-db-0 --all --yes", 65)  # the same site, but not its claim
     assert scene.backup("from-git").status.ignores_delete
-    assert "Its copy in bank/offsite is deleted after 7 days" in runs("delete backup/from-git --yes").text
+    assert mentions(runs("delete backup/from-git --yes").text, "bank/offsite", "deleted", "7 days")
     assert scene.stored() == before - {oldest.id}
     points = json.loads(runs("get points -o json -l cinderbank.io/bank=main").out)["items"]
     assert {each["spec"]["backupID"] for each in points} == scene.stored()

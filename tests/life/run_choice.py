@@ -12,6 +12,7 @@ from cinderbank.ports.jobs import BackupTransfer
 from tests.life.claim_commands import Shop
 from tests.life.clock import MINUTE
 from tests.life.forks import in_fork
+from tests.life.messages import mentions
 from tests.life.other_site import OtherSite
 from tests.life.recovery_site import RecoverySite
 
@@ -45,7 +46,7 @@ def _suggested(text, word):
 
 def _keep(site):
     """Repeats the refused runbook with the options that it prints."""
-    [options] = set(re.findall("repeat this command with (.*?) to keep it", _run(site, RUNBOOK, 1)))
+    [options] = set(re.findall(r"with (--[^`\n]*?) to keep", _run(site, RUNBOOK, 1)))
     return _run(site, f"{RUNBOOK} {options}")
 
 
@@ -90,7 +91,7 @@ def every_way_to_name_a_group_gives_one_run(shop):
     data, warnings = _plan(shop, "--all-volumes --same-run --mixed-runs")
     assert data["data-db-0"] == data["web-root"] == "third" and warnings.count("different runs") == 2
     data, warnings = _plan(shop, "web-root")
-    assert data == {"web-root": "third"} and "web-data of the same consistency group" in warnings
+    assert data == {"web-root": "third"} and mentions(warnings, "web-data", "consistency group")
 
 
 def an_automatic_set_goes_back_only_on_request_and_not_far(shop):
@@ -167,7 +168,7 @@ def the_pvcs_of_a_rehearsal_are_not_approved(shop):
         _back_up(shop, "fourth", "wal")
         said = _run(site, RUNBOOK, 1)
         times = [f"{each.at:%FT%TZ}" for each in shop.disks[1].backups[-1 if forgotten == "annotations" else -2 :]]
-        assert all(each in said for each in times) and "may have been written since" in said
+        assert all(each in said for each in times) and mentions(said, "written", "since")
         assert "may begin" in _run(site, f"{RUNBOOK} {re.search(r'with (--as-of=[^ ]+) to keep', said)[1]}")
         assert _data(site) == ["second", "second"]
         _run(site, _suggested(said, "rollback"))
@@ -181,7 +182,7 @@ def a_rehearsal_is_not_approved_if_the_user_has_to_choose(shop):
     site = _rehearse(shop)
     _back_up(shop, "third", "wal", runs=3)
     said = _run(site, RUNBOOK, 1)
-    assert "may have been written since" in said
+    assert mentions(said, "written", "since")
     _run(site, _suggested(said, "--mixed-runs"))
     assert _data(site) == ["third", "second"]
 
@@ -206,7 +207,7 @@ def a_standby_that_a_rehearsal_used_up_is_not_approved(shop):
     _back_up(shop, "third")
     site.run(11 * MINUTE)
     site.lose_the_bank()
-    assert "the catalog lists a snapshot" in _run(site, as_is, 1)
+    assert mentions(_run(site, as_is, 1), "catalog", "snapshot")
 
 
 def a_group_is_not_split_between_the_bank_and_the_standby(shop):
@@ -241,7 +242,7 @@ def mixed_volumes_are_approved_only_with_the_option(shop):
 
 def the_rest_of_a_group_waits_for_the_decision_about_a_leftover(shop):
     site = RecoverySite(shop.team, "Ceph")
-    assert "only to the PVCs that you named" in _run(site, "restore --pvc wal --reserve --yes --wait")
+    assert mentions(_run(site, "restore --pvc wal --reserve --yes --wait"), "only", "PVCs", "named")
     _back_up(shop, "third")
     _keep(site)
     site.mount_volumes()
@@ -283,7 +284,7 @@ def a_volume_without_any_backup_is_pointed_out(shop):
     for each in shop.team.disks["mail"].backups:
         shop.team.bank().delete("site-a", each.id)
     said = _run(RecoverySite(shop.team, "Ceph"), "restore --all-volumes --dry-run")
-    assert re.search(r"Attention: +the run of files \(.*lacks at least one volume", said)
+    assert re.search(r"Attention: +the run of files \(.*at least one volume", said)
 
 
 def pvcs_that_came_too_early_are_rolled_back_together(shop):

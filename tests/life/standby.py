@@ -14,6 +14,7 @@ from cinderbank.ui.object_cache import item_of
 from tests.life.claim_commands import Shop
 from tests.life.clock import DAY, MINUTE
 from tests.life.forks import in_fork
+from tests.life.messages import mentions
 from tests.life.other_site import run_policy
 from tests.life.recovery_site import STANDBY, RecoverySite
 from tests.life.second_cluster import restore_objects
@@ -86,7 +87,7 @@ def a_practice_restore_and_one_of_another_type_leave_it_alone(shop):
     site = _ready(shop)
     site.cloud.volume_types = (*site.cloud.volume_types, "other")
     said = site.runs("restore", "--pvc=wal", "--volume-type=other", "--dry-run").text
-    assert "this restore needs other" in " ".join(said.split())
+    assert mentions(" ".join(said.split()), "type", "needs other")
     site.runs("restore", shop.disks[1].volume.id, "--set=drill=true", "--dry-run")
     assert site.fail_over("--standby=never") == _data("second")
     assert site.standby.holds("Synced") and len(site.cloud.volumes) == 4
@@ -163,7 +164,7 @@ def without_the_bank_a_half_updated_run_gives_the_run_before(shop, site):
     _half_updated(shop, site)
     site.lose_the_bank()
     site.run(20 * MINUTE)
-    assert "--standby as-is` can take 2 volumes" in site.standby.condition("Ready").message
+    assert mentions(site.standby.condition("Ready").message, "--standby as-is", "2 volumes")
     assert site.fail_over(AS_IS) == _data("second")
 
 
@@ -251,7 +252,7 @@ def without_snapshots_nothing_stays(shop):
 def a_small_quota_is_reported_before_anything_is_created(shop):
     site = RecoverySite(shop.team, "Device")
     site.cloud.quotas[""] = {"volumes": 9, "snapshots": 1, "gigabytes": 99}
-    assert "quota snapshots has 1 free of the 2 needed" in site.runs(*CREATE, code=1).text
+    assert mentions(site.runs(*CREATE, code=1).text, "snapshots", "1 free", "2 needed")
     assert "create_volume" not in site.faults.tried
     site.cloud.quotas[""]["snapshots"] = 2
     site.until(lambda: site.standby.holds("Synced"))
@@ -311,8 +312,8 @@ def the_lag_and_a_wrong_name_are_shown(shop):
     site.runs("standby", "--max-lag=26h", "--yes", "--wait")
     site.clock.advance(DAY)
     site.until(lambda: site.reason() == "StandbyLagging")
-    assert (
-        "no readable backup of wall" in site.runs("standby", "--pvc=wal", "--pvc=wall", "--yes", "--wait", code=1).text
+    assert mentions(
+        site.runs("standby", "--pvc=wal", "--pvc=wall", "--yes", "--wait", code=1).text, "no", "backup", "wall"
     )
 
 

@@ -12,7 +12,7 @@ import pytest
 
 from tests.life.processes import ROOT, environment
 
-APPLIED = {
+SITUATIONS = {
     "green",
     "not green",
     "well",
@@ -37,7 +37,7 @@ APPLIED = {
     "second failover",
     "run lost",
 }
-"""What every life must have seen; see `Promises.seen`."""
+"""What every long life must have seen; see `Promises.seen`."""
 
 
 def live(seed, days, source=ROOT / "operator", events=()):
@@ -45,29 +45,35 @@ def live(seed, days, source=ROOT / "operator", events=()):
     return subprocess.run(command, cwd=ROOT, env=environment(source), capture_output=True, text=True)
 
 
-def keeps_promises(seed, days, applied=APPLIED):
+def run_to_the_end(seed, days):
+    """Returns what the life has counted."""
     done = live(seed, days)
     assert done.returncode == 0, f"PYTHONHASHSEED=0 python -m tests.life {seed} {days}\n{done.stdout}{done.stderr}"
-    assert not applied - json.loads(done.stdout.splitlines()[-1]).keys(), done.stdout
+    return json.loads(done.stdout.splitlines()[-1])
 
 
-def test_a_few_days_keep_every_promise():
-    keeps_promises(3, 1, applied={"green", "well", "copied", "cluster copied", "one run", "as planned", "sync"})
+def test_a_short_life_applies_every_invariant():
+    counts = run_to_the_end(1, TOUR)["invariants"]
+    assert counts
+    assert not [name for name, count in counts.items() if not count], "add an event to tests/life/tour.py"
 
 
 @pytest.mark.sweep
-@pytest.mark.parametrize("seed", [3, 4])
+@pytest.mark.parametrize("seed", [1, 2, 3, 4])
 def test_three_weeks_keep_every_promise(seed):
     """A life ends some days after its last day."""
-    keeps_promises(seed, 17)
+    assert not SITUATIONS - run_to_the_end(seed, 17).keys()
 
 
 @pytest.mark.nightly
 @pytest.mark.parametrize("number", range(4))
-def test_four_months_keep_every_promise(number):
-    keeps_promises(int(f"{date.today():%Y%m%d}{number}"), 120)
+@pytest.mark.parametrize("day", ["20261229", "today"])
+def test_four_months_keep_every_promise(day, number):
+    prefix = f"{date.today():%Y%m%d}" if day == "today" else day
+    assert not SITUATIONS - run_to_the_end(f"{prefix}{number}", 120).keys()
 
 
+TOUR = "tour"
 DIES = "the_site_dies_during_a_run"
 WEEKS = "a_volume_fails_for_weeks"
 REHEARSAL = "a_rehearsal_is_left_behind"
@@ -84,6 +90,16 @@ MUTANTS = {
     "a set does not wait for its members": ("restore/pvc/swap_set.py", "wait_for_set", "None", "swap"),
     "a backup's owner is not asked for": ("controllers/ownership.py", "refusal", "''", "owner"),
     "quota is not reserved": ("runs/quota_reservations.py", "ask", "None", "quota"),
+    # The policy's status then lists no deleted volume, or gives a reason to keep the backups.
+    "a deleted volume is not noticed": ("policy/deleted_volumes.py", "may_expire", "[]", "expiry", TOUR),
+    "a concurrent writer is invented": ("controllers/bank/reconciler.py", "_concurrent", "('other',)", "owner", TOUR),
+    "an existing volume counts as deleted": (
+        "controllers/policy/adoption.py",
+        "gone_since",
+        "{volumes[0].id: tick.now}",
+        "expiry",
+        TOUR,
+    ),
     "every run counts as complete": ("bank/catalog/membership.py", "is_complete", "True", "one run", DIES),
     "a group gets its newest backups": ("bank/catalog/run_choice.py", "_choose_for_group", "None", "one run", DIES),
     "a group goes back without a limit": ("bank/catalog/run_choice.py", "_runs_back", "0", "as planned", WEEKS),
@@ -111,7 +127,10 @@ def test_a_life_notices_that(name, tmp_path):
     [found] = [each for each in ast.walk(tree) if isinstance(each, ast.FunctionDef) and each.name == function]
     found.body = ast.parse(f"return {result}").body
     path.write_text(ast.unparse(tree))
-    lives = [live(1, 1, tmp_path, events)] if events else (live(seed, 21, tmp_path) for seed in range(1, 9))
+    if events == [TOUR]:
+        lives = [live(1, TOUR, tmp_path)]
+    else:
+        lives = [live(1, 1, tmp_path, events)] if events else (live(seed, 21, tmp_path) for seed in range(1, 9))
     failed = next((each for each in lives if each.returncode), None)
     assert failed, "no life has noticed it"
     print(name, failed.args[3:], re.findall(r"^AssertionError: .{0,120}", failed.stderr, re.MULTILINE))

@@ -19,8 +19,9 @@ def tour(life):
     _lose_the_cluster(life)
     _have_troubles(life)
     life.play(0, ["fail_over_and_back", "fail_over_to_a_standby", *(each.__name__ for each in DISASTERS)])
-    life.play(0, ["damage_a_backup_and_check", "rebuild_with_reserved_volumes"])
-    life.play(0, ["rebuild_with_claims_that_name_the_policy"])
+    events.damage_a_backup_and_check(life, life.team.disks["files"])
+    life.check("the newest backup of a volume is damaged")
+    life.play(0, ["rebuild_with_reserved_volumes", "rebuild_with_claims_that_name_the_policy"])
 
 
 def _change_policy(life, app, **spec):
