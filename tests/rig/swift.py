@@ -5,6 +5,7 @@ The configuration is Debian's, with `s3api` added to the pipeline. No replicator
 
 from __future__ import annotations
 
+import os
 import socket
 import subprocess
 import tempfile
@@ -16,8 +17,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from tests.rig import swift_tree
-from tests.rig.chroot import Chroot
-from tests.rig.commands import DIES_WITH_US
+from tests.rig.commands import DIES_WITH_US, run
 from tests.rig.ports import listeners
 from tests.rig.s3 import SWIFT, Store
 from tests.rig.service import ServiceFailed
@@ -28,6 +28,12 @@ KEYS = Keys("test:tester", "testing")
 STORAGE = ("account", "container", "object")
 START_SECONDS = 300
 
+SERVE = """
+import runpy, sys
+from swift.common.utils import set_swift_dir
+set_swift_dir(sys.argv.pop(1))  # Swift's modules would read /etc/swift/swift.conf when they are imported
+runpy.run_path(sys.argv.pop(1), run_name="__main__")
+"""
 MAKE_RINGS = """
 import sys, swift
 from swift.common.ring import RingBuilder
@@ -64,25 +70,34 @@ class Swift:
 def running(version: str, *, replicas: int = 1, region: str = "us-east-1") -> Iterator[Swift]:
     """Starts a cluster with one empty bucket, and removes it at the end."""
     tree = swift_tree.ensure(version)
+    env = os.environ | swift_tree.environment(tree)
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="swift-")))
         ports = _free_ports("memcached", "proxy", *STORAGE)
         for number in range(replicas):
             (folder / f"disks/d{number}").mkdir(parents=True)
-        found = tree.run("python3", "-c", MAKE_RINGS, folder, replicas, *(f"{it}={ports[it]}" for it in STORAGE))
+        found = run("python3", "-c", MAKE_RINGS, folder, replicas, *(f"{it}={ports[it]}" for it in STORAGE), env=env)
         # Swift always logs to syslog too. This socket discards those messages.
         syslog = stack.enter_context(socket.socket(type=socket.SOCK_DGRAM))
         syslog.bind(("127.0.0.1", 0))
         commands = {"memcached": ["memcached", "-u", "root", "-l", "127.0.0.1", "-p", str(ports["memcached"])]}
         for kind in ("proxy", *STORAGE):
             path = _configure(tree, folder, kind, {**ports, "syslog": syslog.getsockname()[1]}, region)
-            commands[kind] = ["env", "PATH=/opt/usr/bin:/usr/bin", f"swift-{kind}-server", str(path), "--verbose"]
+            commands[kind] = [
+                "python3",
+                "-c",
+                SERVE,
+                f"{tree}/etc/swift",
+                f"{tree}/usr/bin/swift-{kind}-server",
+                str(path),
+                "--verbose",
+            ]
         processes = {}
         for name, words in commands.items():
             log = stack.enter_context((folder / f"{name}.log").open("wb"))
-            argv = [*DIES_WITH_US, str(tree.bin / "inside"), *words]
+            argv = [*DIES_WITH_US, *words]
             processes[name] = stack.enter_context(
-                subprocess.Popen(argv, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+                subprocess.Popen(argv, env=env, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
             )
             stack.callback(processes[name].kill)
         for name, process in processes.items():
@@ -97,9 +112,9 @@ def _free_ports(*names: str) -> dict[str, int]:
         return {name: stack.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for name in names}
 
 
-def _configure(tree: Chroot, folder: Path, kind: str, ports: dict[str, int], region: str) -> Path:
+def _configure(tree: Path, folder: Path, kind: str, ports: dict[str, int], region: str) -> Path:
     config = ConfigParser(interpolation=None)
-    config.read_string((tree.root / f"opt/etc/swift/{kind}-server.conf").read_text())
+    config.read_string((tree / f"etc/swift/{kind}-server.conf").read_text())
     common = {
         "bind_ip": "127.0.0.1", "bind_port": ports[kind], "workers": 0, "user": "root",
         "swift_dir": folder, "devices": folder / "disks", "mount_check": False, "fallocate_reserve": 0,
