@@ -81,6 +81,8 @@ class Retries:
 
 
 DELETES_AT_ONCE = 8
+SMALL_BATCH = 50
+"""The number of objects in a bulk delete after one has timed out. Swift deletes two at a time, and responds at the end."""
 
 
 class S3Store:
@@ -125,6 +127,7 @@ class S3Store:
         self.line = line
         self._takes_conditions = True
         self._deletes_many = True
+        self._deletes_slowly = False
         self._knows_retention: bool | None = None
         """None until a response has shown whether the store understands or ignores `?retention`."""
         self._checksum = Checksum.NONE
@@ -281,12 +284,27 @@ class S3Store:
         if self._deletes_many:
             what = f"{len(keys)} objects from {keys[0]}"
             with suppress(Unsupported):  # the store ignores `?delete`
-                if (failures := self._try("DELETE", what, lambda: self._delete_at_once(keys))) is not None:
+                if (failures := self._try("DELETE", what, lambda: self._delete_batches(keys))) is not None:
                     return failures
         with ThreadPoolExecutor(DELETES_AT_ONCE, thread_name_prefix="delete") as pool:
             each = list(pool.map(self._delete, keys))
         self._deletes_many = False
         return [failure for failure in each if failure is not None]
+
+    def _delete_batches(self, keys: Sequence[str]) -> list[DeleteFailure] | None:
+        """None when the store has no bulk delete."""
+        size = SMALL_BATCH if self._deletes_slowly else len(keys)
+        failures: list[DeleteFailure] = []
+        for first in range(0, len(keys), size):
+            try:
+                refused = self._delete_at_once(keys[first : first + size])
+            except (urllib3.exceptions.ReadTimeoutError, S3Problem) as error:
+                self._deletes_slowly |= not isinstance(error, S3Problem) or error.status == 504
+                raise
+            if refused is None:
+                return None
+            failures += refused
+        return failures
 
     def _delete_at_once(self, keys: Sequence[str]) -> list[DeleteFailure] | None:
         """None when the store does not support it."""

@@ -16,7 +16,7 @@ from cinderbank.errors import Unsupported
 from cinderbank.stores.s3.errors import LOCKED, NO_RIGHT, meaning
 from cinderbank.stores.s3.xml_documents import retention_document, versions_page_of
 from tests.fakes.backups import back_up, bank_on, sample
-from tests.fakes.s3_server import CREDENTIALS, Answer, error, on, serving
+from tests.fakes.s3_server import CREDENTIALS, Answer, error, on, page, serving
 from tests.fakes.signatures import signed_region
 
 LOCK = Retention(LockMode.COMPLIANCE, datetime(2030, 1, 1, tzinfo=UTC))
@@ -106,6 +106,26 @@ def test_swift_is_accepted_with_a_warning(server, header, warnings):
     health = validate(bank_on(server.client()), 4096)
     assert health.capabilities.fit and sum("Swift" in each for each in health.problems) == warnings
     assert read(bank_on(server.client()), health.capabilities) == health
+
+
+@pytest.mark.parametrize("has_gateway", [True, False])
+def test_a_bulk_delete_that_times_out_is_repeated_in_small_batches(server, monkeypatch, has_gateway):
+    def slowly(request):
+        if request.body.count(b"<Key>") <= 50:
+            return answer(request)
+        if has_gateway:
+            return page(504, "Gateway Timeout")
+        ended.wait()
+        return Answer(0, hangs_up=True)
+
+    monkeypatch.setattr("cinderbank.stores.s3.signed_http.READ_SECONDS", 1.0)
+    answer, server.answer, ended = server.answer, slowly, threading.Event()
+    for key in (keys := list(map(str, range(120)))):
+        server.store.put(key, b"x")
+    try:
+        assert (server.client().delete_many(keys), server.store.objects) == ([], {})
+    finally:
+        ended.set()
 
 
 def test_a_key_is_added_in_a_versioned_bucket_of_swift(server, tmp_path, monkeypatch):
