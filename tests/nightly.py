@@ -58,7 +58,7 @@ SIDE_BY_SIDE = {
     "ui": pytest("-s", "tests/e2e/test_ui.py"),
     "quota": pytest("tests/crash/test_quota.py", "tests/crash/test_ceph.py", "tests/e2e/test_quota.py"),
     "installed": pytest("tests/e2e/test_installed.py"),
-    "stores": pytest("tests/contract/bank", "tests/contract/swift"),
+    "stores": pytest("tests/contract/bank"),
 }
 """They share the rig, each in a project of its own. The longest come first."""
 AT_ONCE = 3
@@ -73,6 +73,7 @@ ALONE = {
         "-s", "tests/e2e/test_pvc_lifecycle.py", "tests/e2e/test_policy_rollback.py", "tests/e2e/test_devices.py"
     ),
     "ceph": pytest("-s", "tests/contract/ceph", "tests/e2e/test_ceph.py"),
+    "swift": ["-m", "tests.contract.swift", "-q", "--durations=5", "tests/contract/bank", "tests/contract/swift"],
     "rebuild": pytest("-s", "tests/e2e/test_rebuild.py"),
     "cloudnative-pg": pytest("-s", "tests/e2e/test_cloudnative_pg.py"),
     "failback": pytest("-s", "tests/e2e/test_failback.py"),

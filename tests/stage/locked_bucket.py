@@ -8,6 +8,7 @@ import time
 import uuid
 from contextlib import redirect_stdout
 from datetime import UTC, datetime, timedelta
+from functools import partial
 
 from minio import Minio, S3Error
 from minio.deleteobjects import DeleteObject
@@ -16,6 +17,7 @@ from cinderbank import cli
 from cinderbank.errors import CinderbankError
 from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
 from cinderbank.stores.s3.store import S3Store
+from tests.contract.bank.extra_server import EXTRA
 from tests.fakes.backups import SITE
 from tests.fakes.locked_site import DAY, LOCK, LockedSite, ravage
 from tests.rig import s3 as rig_s3
@@ -58,7 +60,8 @@ class LockedBucket:
         if self.server.server == rig_s3.MINIO:
             return rig_s3.restricted_keys(self.server, printed())
         keys = rig_s3.Keys(f"user{uuid.uuid4().hex}", uuid.uuid4().hex)
-        ceph.add_radosgw_user(Rig.open(), keys.access_key, keys.access_key, keys.secret_key)
+        add_user = EXTRA.add_user if EXTRA else partial(ceph.add_radosgw_user, Rig.open())
+        add_user(keys.access_key, keys.access_key, keys.secret_key)
         policy = printed("--principal", f"arn:aws:iam:::user/{keys.access_key}")
         self._statements += [{**each, "Sid": each["Sid"] + keys.access_key} for each in policy["Statement"]]
         self.owner.set_bucket_policy(self.name, json.dumps({**policy, "Statement": self._statements}))

@@ -18,7 +18,6 @@ from contextlib import closing, contextmanager
 from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
-from types import SimpleNamespace
 
 import pytest
 
@@ -70,14 +69,6 @@ def _uses_extra(item: pytest.Item) -> bool:
     values = item.callspec.params.values() if hasattr(item, "callspec") else ()
     words = [word for value in values for word in (value if isinstance(value, tuple) else (value,))]
     return {kind for kind in (*rig_s3.CHOICES, *SERVERS) if kind in words} == set(SERVERS)
-
-
-@pytest.fixture(autouse=True)
-def _users_of_extra_server(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Makes LockedBucket create its users on the extra server."""
-    if EXTRA:
-        monkeypatch.setattr("tests.stage.locked_bucket.Rig", SimpleNamespace(open=lambda: EXTRA))
-        monkeypatch.setattr("tests.rig.openstack.ceph.add_radosgw_user", type(EXTRA).add_user)
 
 
 def rig_environment() -> dict[str, str]:

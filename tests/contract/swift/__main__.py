@@ -1,6 +1,6 @@
 """Runs the bank's contract suite and the tests of this folder on OpenStack Swift. It needs root.
 
-Other arguments are passed to pytest. The tests that use Cinder or Glance run only if the test environment is up.
+Other arguments replace those of pytest. The tests that use Cinder or Glance run only if the test environment is up.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ def main() -> int:
             )
             signal.pause()
         server = ExtraServer(store.server, store.endpoint, keys.access_key, keys.secret_key, cluster.version)
-        words = [sys.executable, "-m", "pytest", "tests/contract/bank", "tests/contract/swift", *for_pytest]
+        words = [sys.executable, "-m", "pytest", *(for_pytest or ["tests/contract/bank", "tests/contract/swift"])]
         return subprocess.run(words, cwd=paths.CLONE, env=os.environ | server.environment()).returncode
     return 128 + signal.SIGINT
 
