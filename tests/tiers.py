@@ -18,8 +18,15 @@ MEASUREMENTS = Path(__file__).parent / "measure/files.csv"
 EXTENDED_FILES = tuple(
     row["file"] for row in csv.DictReader(MEASUREMENTS.read_text().splitlines()) if row["suite"] == "extended"
 )
-REQUIRED_CORE_FILES = ("tests/life/test_smoke.py", "tests/unit/test_suites.py")
-"""In `core` whatever they cost. The first has a whole backup and restore, a policy run and a failover."""
+REQUIRED_CORE_FILES = (
+    "tests/life/test_smoke.py",
+    "tests/unit/test_suites.py",
+    "tests/unit/test_docs.py",
+    "tests/unit/test_purity.py",
+    "tests/unit/compat/test_released_names.py",
+)
+"""In `core` whatever they cost. The first has a whole backup and restore, a policy run and a failover.
+The others check rules of the project, whose value does not show in coverage."""
 
 
 @dataclass(frozen=True)

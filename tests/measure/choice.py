@@ -18,9 +18,12 @@ def choose_files(files: Mapping[str, Measurement], required: Iterable[str], budg
     chosen = set(required)
     reached = set().union(*(files[name].lines for name in chosen))
     budget_seconds -= sum(files[name].cpu_seconds for name in chosen)
-    while fitting := [name for name in sorted(files.keys() - chosen) if files[name].cpu_seconds <= budget_seconds]:
-        best = max(fitting, key=lambda name: len(files[name].lines - reached) / files[name].cpu_seconds)
+    new_lines = {name: set(files[name].lines - reached) for name in sorted(files.keys() - chosen)}
+    while fitting := [name for name in new_lines if files[name].cpu_seconds <= budget_seconds]:
+        best = max(fitting, key=lambda name: len(new_lines[name]) / files[name].cpu_seconds)
         chosen.add(best)
-        reached |= files[best].lines
         budget_seconds -= files[best].cpu_seconds
+        gained = new_lines.pop(best)
+        for lines in new_lines.values():
+            lines.difference_update(gained)
     return chosen

@@ -5,6 +5,7 @@ Each file gets a folder below CINDERBANK_MEASUREMENTS with coverage.py's data fi
 
 import json
 import os
+import subprocess
 import time
 from pathlib import Path
 
@@ -32,6 +33,18 @@ def start_coverage(name):
     recorder.set_option("run:patch", [])  # only for children: in this process the patches would pile up
     recorder.start()
     return folder, recorder
+
+
+def pytest_configure():
+    """Also measure the child processes that a test starts with an environment of their own."""
+    start_process = subprocess.Popen.__init__
+
+    def start_with_coverage(self, *arguments, env=None, **options):
+        if env is not None and "COVERAGE_PROCESS_START" in os.environ:
+            env = {**env, "COVERAGE_PROCESS_START": os.environ["COVERAGE_PROCESS_START"]}
+        start_process(self, *arguments, env=env, **options)
+
+    subprocess.Popen.__init__ = start_with_coverage
 
 
 @pytest.fixture(scope="module", autouse=True)

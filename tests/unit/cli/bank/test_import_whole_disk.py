@@ -2,6 +2,7 @@
 
 import json
 import os
+import tempfile
 from pathlib import Path
 
 import pytest
@@ -105,7 +106,7 @@ def test_kept_properties_count_towards_the_limit(bank):
 
 
 def test_a_sparse_file_beyond_the_size_limit_creates_no_bank(bank):
-    with open(os.memfd_create("disk"), "wb") as file:  # most file systems have a lower limit
+    with tempfile.TemporaryFile(dir="/dev/shm") as file:  # most file systems have a lower limit
         file.truncate((1 << 50) + 1)
         assert "1024TiB" in bank(f"import /proc/self/fd/{file.fileno()} --name web", 64)
     assert not Path("backups").exists()
