@@ -223,6 +223,7 @@ def release(namespace: Namespace, crd: str) -> None:
         namespace.wait_gone("crd", crd, seconds=LIMIT_SECONDS)
 
 
+@pytest.mark.nightly
 def test_a_crd_that_goes_takes_no_data_along(stage: Stage) -> None:
     """At site b, as it takes all objects of the kind along; with the rights of an operator of single namespaces,
     which cannot read CRDs."""

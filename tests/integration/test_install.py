@@ -178,6 +178,7 @@ def test_helm_installs_upgrades_and_uninstalls(folder: Path, beside: Namespace) 
     assert beside.get("clusterrole", f"cinderbank-operator:{beside.name}") is None
 
 
+@pytest.mark.nightly
 def test_an_uninstallation_warns_while_work_runs(folder: Path, beside: Namespace, site: Site) -> None:
     values = f"--set crds=false,replicas=0 --set 'namespaces={{{beside.name}}}'"
     run(f"{WITH_HELM.rstrip()} --namespace {beside.name} {values}", folder, beside)
@@ -206,6 +207,7 @@ def test_an_uninstallation_warns_while_work_runs(folder: Path, beside: Namespace
     assert beside.get("deployment", "cinderbank-operator") is None
 
 
+@pytest.mark.nightly
 def test_kubectl_installs_the_image_that_a_kustomization_names_and_uninstalls(folder: Path, site: Site) -> None:
     home = site.namespace(OPERATOR_NAMESPACE)
     try:

@@ -98,7 +98,11 @@ def test_secrets_are_only_in_the_secret_of_the_job(
     site.namespace(OPERATOR_NAMESPACE).wait_gone("secret", name, seconds=LIMIT_SECONDS)
 
 
-@pytest.mark.parametrize("ends_first", [True, False], ids=["job-ends-first", "operator-starts-first"])
+@pytest.mark.parametrize(
+    "ends_first",
+    [pytest.param(True, marks=pytest.mark.nightly), False],
+    ids=["job-ends-first", "operator-starts-first"],
+)
 def test_a_job_outlives_its_operator(
     site: Site,
     home: Namespace,  # noqa: F811
@@ -126,6 +130,7 @@ def test_a_job_outlives_its_operator(
 
 
 @pytest.mark.parametrize("is_killed", [False, True], ids=["operator-runs", "no-operator-runs"])
+@pytest.mark.nightly
 def test_the_job_of_a_deleted_object_ends(
     site: Site,
     home: Namespace,  # noqa: F811
@@ -148,6 +153,7 @@ def test_the_job_of_a_deleted_object_ends(
         node.answers = True
 
 
+@pytest.mark.nightly
 def test_an_evicted_pod_is_replaced(
     site: Site,
     home: Namespace,  # noqa: F811

@@ -142,6 +142,7 @@ def test_a_bank_that_is_given_a_key_says_its_id_and_never_the_key(
         ({"endpoint": "http://127.0.0.1:1"}, "BankUnavailable"),
     ],
 )
+@pytest.mark.nightly
 def test_a_bank_that_can_not_be_used_says_why(
     site: Site, home: Namespace, operator: OperatorProcess, changes: dict[str, object], reason: str
 ) -> None:
@@ -293,6 +294,7 @@ def crowd(site: Site, home: Namespace) -> Iterator[Namespace]:
         found.delete("namespace", found.name)
 
 
+@pytest.mark.nightly
 def test_500_objects_at_start_stay_within_bounds(site: Site, crowd: Namespace) -> None:
     """Finished objects cost a look at the list, and neither a tick nor a write of their own.
 
@@ -351,6 +353,7 @@ def test_what_is_deleted_while_nobody_watches_is_forgotten(home: Namespace, oper
     until(counts_what_is_there, LIMIT_SECONDS, "the count of backups without it")
 
 
+@pytest.mark.nightly
 def test_a_start_without_a_cluster_says_so(tmp_path: Path) -> None:
     lost = OperatorProcess(tmp_path / "none.kubeconfig", tmp_path / "log")
     with pytest.raises(RuntimeError) as ended:

@@ -148,6 +148,7 @@ def test_from_a_policy_to_backups_to_retention(api: KubeApi, namespace: Namespac
         assert not leaving or raw["metadata"]["finalizers"] == ["cinderbank.io/protect"]
 
 
+@pytest.mark.nightly
 def test_a_drill_replaces_the_one_before(api: KubeApi, namespace: Namespace) -> None:
     namespace.apply(policy(drill={"interval": "24h", "maxConcurrent": 2}, trigger="first"))
     operator = Operator(api, namespace)
@@ -185,6 +186,7 @@ def test_rpo_goes_on_while_the_cloud_is_away(api: KubeApi, namespace: Namespace)
     assert condition(found, "RPOMet")["reason"] == "TooOld"
 
 
+@pytest.mark.nightly
 def test_failed_ones_go_without_any_rule(api: KubeApi, namespace: Namespace) -> None:
     namespace.apply(policy(trigger="1"))
     operator = Operator(api, namespace)
@@ -294,6 +296,7 @@ def test_a_claim_that_is_not_bound_selects_nothing(api: KubeApi, namespace: Name
         namespace.run("delete", "pv", name, "--wait=false")
 
 
+@pytest.mark.nightly
 def test_the_operator_itself_looks_at_policies(site: Site, namespace: Namespace) -> None:
     """The real process: what a person must mend, then what it waits for."""
     running = site.operator({"CINDERBANK_NAMESPACES": namespace.name})

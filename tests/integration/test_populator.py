@@ -91,6 +91,7 @@ def test_claims_are_watched(site: Site, home: Namespace, tmp_path: Path) -> None
         home.wait_gone("vrs", uid, seconds=SECONDS)
 
 
+@pytest.mark.nightly
 def test_without_the_rights_they_are_listed_and_nothing_is_logged(site: Site, home: Namespace, tmp_path: Path) -> None:
     uid = claim(home, "data", {SELECTED_NODE: "node-1"})
     home.apply(POLICY)

@@ -187,6 +187,7 @@ def test_one_works_and_the_other_takes_over_when_it_is_killed(
     works(home, "two")
 
 
+@pytest.mark.nightly
 def test_an_end_in_order_releases_the_lease(home: Namespace, replicas: tuple[Replica, Replica]) -> None:
     first, second = replicas
     works(home, "one")
@@ -202,6 +203,7 @@ def test_an_end_in_order_releases_the_lease(home: Namespace, replicas: tuple[Rep
     assert not after["spec"].get("holderIdentity")
 
 
+@pytest.mark.nightly
 def test_a_leader_that_was_stopped_for_too_long_sends_nothing_more(
     home: Namespace, replicas: tuple[Replica, Replica]
 ) -> None:

@@ -31,7 +31,7 @@ def fake_keys() -> KeyManager:
     return FakeKeyManager(FakeCloud(FakeClock(), Faults()))
 
 
-@pytest.fixture(scope="module", params=["fake", "real"])
+@pytest.fixture(scope="module", params=["fake", pytest.param("real", marks=pytest.mark.nightly)])
 def keys(request: pytest.FixtureRequest) -> KeyManager:
     found: KeyManager = request.getfixturevalue(f"{request.param}_keys")
     return found

@@ -69,7 +69,7 @@ class Places:
         return self._volumes[key]
 
 
-@pytest.fixture(scope="module", params=["fake", "real"])
+@pytest.fixture(scope="module", params=["fake", pytest.param("real", marks=pytest.mark.nightly)])
 def places(request: pytest.FixtureRequest) -> Iterator[Places]:
     if request.param == "fake":
         yield Places({backend: FakeSite(backend) for backend in ("rbd", "nfs")})
