@@ -44,7 +44,7 @@ class CephCluster:
         return self.run("ceph", "--connect-timeout", 120, *words)
 
     def query(self, *words: object) -> Any:
-        answer = self.folder / "answer.json"  # the output would include warnings
+        answer = self.folder / f"{uuid.uuid4()}.json"  # the output would include warnings
         self.ceph(*words, "--format=json", "-o", answer)
         return json.loads(answer.read_text())
 
@@ -145,7 +145,12 @@ class CephCluster:
         with self._output(name).open("ab") as output:
             command = [*DIES_WITH_US, *self.command(program, "-f", "--name", name)]
             self._daemons[name] = self._parent.submit(
-                subprocess.Popen, command, stdin=subprocess.DEVNULL, stdout=output, stderr=output
+                subprocess.Popen,
+                command,
+                stdin=subprocess.DEVNULL,
+                stdout=output,
+                stderr=output,
+                start_new_session=True,
             ).result()
 
     def _kill(self, name: str) -> None:

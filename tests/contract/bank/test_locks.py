@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import time
 import uuid
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
@@ -30,6 +31,7 @@ from cinderbank.stores.s3.bucket_policy import lifecycle
 from cinderbank.stores.s3.put_headers import PutOptions
 from cinderbank.stores.s3.store import S3Store
 from tests.contract.bank.conftest import credentials_of, emptied, location_of, nightly, ready, variants
+from tests.contract.bank.extra_server import EXTRA
 from tests.fakes.backups import BACKUP, SITE, back_up, bank_on, rotate_kek, sample
 from tests.fakes.locked_site import DAY, KEK, LOCK, LockedSite
 from tests.fakes.versioned_store import VersionedMemoryStore
@@ -38,10 +40,17 @@ from tests.stage.locked_bucket import PREFIX, LockedBucket, aged_bank
 
 SERVERS = (rig_s3.MINIO, rig_s3.RADOSGW)
 HOUR = timedelta(hours=1)
+RADOSGW_RELEASE = int(EXTRA.version.partition(".")[0]) if EXTRA and EXTRA.kind == rig_s3.RADOSGW else 16
 
 
 def now():
     return datetime.now(UTC).replace(microsecond=0)
+
+
+def next_second():
+    """radosgw 20 lists times in whole seconds, so only what follows this call is later. It has this machine's clock."""
+    if RADOSGW_RELEASE >= 20:
+        time.sleep(1)
 
 
 @pytest.fixture(params=variants(SERVERS, in_ci=[rig_s3.MINIO]))
@@ -58,6 +67,7 @@ def test_versions_and_locks(name, is_real):
     short, long = (Retention(LockMode.COMPLIANCE, now() + each * HOUR) for each in (1, 2))
     assert store.put_locked("a/k", (b"fir", b"st"), short, if_absent=True)
     [first] = store.list_versions("a/")
+    next_second()
     assert store.retain(first, long) and store.retain(first, long)
     assert not store.retain(first, short)
     assert not store.retain(first, Retention(LockMode.GOVERNANCE, long.until + HOUR))
@@ -74,7 +84,8 @@ def test_versions_and_locks(name, is_real):
         False,
         True,
     )
-    assert (oldest.last_modified > first.last_modified) == moves_times
+    keeps_times = is_real and RADOSGW_RELEASE >= 18  # the product distrusts the times of every radosgw
+    assert (oldest.last_modified > first.last_modified) == (moves_times and not keeps_times)
     assert list(store.list_versions("a/", "a/k")) == [other]
     assert (store.get("a/k", 9), store.retention("a/k"), store.retention("a/none")) == (None, None, None)
     for each in (first, second):
@@ -93,6 +104,7 @@ def test_a_listing_of_more_than_a_thousand_versions(server):
     keys = [layout.chunk(SITE, BACKUP, 1, number) for number in range(340)]
     for_each(lambda key: store.put(key, key.encode()), keys)
     at = max(each.last_modified for each in store.list_versions(""))
+    next_second()
     for_each(lambda key: store.put(key, b"?"), keys)
     store.delete_many(keys)
     assert [(each.key, each.is_marker) for each in store.list_versions("")] == [
@@ -125,6 +137,7 @@ def test_no_keys_can_take_a_backup_away(name, is_encrypted, tmp_path, monkeypatc
     run(keys, "check", "--level", "full", **locks)
     assert "LOCKED" in run(keys, "ls")
     reader = bucket.keys("--read-only")
+    next_second()
     bucket.ravage()
 
     assert "cinderbank bank history" in run(reader, "ls", code=66)
@@ -246,6 +259,7 @@ def test_a_bucket_has_a_past_only_once_it_keeps_versions(server, monkeypatch, ca
     assert "S3 Object Lock is not enabled" in run(65, "lock", "--run")
     bucket.owner.set_bucket_versioning(bucket.name, VersioningConfig("Enabled"))
     for prefix in (layout.folder(SITE, "chunks"), ""):
+        next_second()
         store.delete_many([row.key for row in store.list_keys(prefix)])
     at = json.loads(run(1, "history", "-o", "json"))["at"]
     assert made in run(0, "ls", "--at", at)
@@ -261,9 +275,14 @@ def test_history_and_check_say_what_their_time_misses(server, monkeypatch, capsy
         LockedSite(store, volume_id=str(uuid.UUID(int=n)), is_encrypted=n == 3, now=lambda: datetime.now(UTC))
         for n in (1, 2, 3)
     )
-    gone.bank().delete(SITE, deleted := gone.back_up())
+    deleted = gone.back_up()
+    next_second()
+    gone.bank().delete(SITE, deleted)
+    next_second()
     damaged = hit.back_up()
+    next_second()
     store.put(layout.chunk(SITE, damaged, 1, 0), b"?")
+    next_second()
     encrypted.back_up()
     run = commands_on(bucket, keys, monkeypatch, capsys)
     summary, second_table = run(1, "history").split("`restore --all-volumes` misses it")
@@ -322,6 +341,7 @@ def test_a_key_is_replaced_without_the_setting(server, rights, caplog):
         reader = BackupReader.open(site.store, SITE, made, keys := site.bank(keks=[new]).keys)
         lock_whole(site.store, reader.manifest, reader.entries(), reader.lock.retention, keys)
     at = max(each.last_modified for each in site.store.list_versions(""))
+    next_second()
     bucket.ravage()
     assert site.read(made, keks=[new], at=at, now=lambda: datetime.now(UTC)) == site.content
 

@@ -43,7 +43,9 @@ def radosgw(release: str, options: list[str]) -> int:
         server = ExtraServer(s3.RADOSGW, cluster.start_radosgw(), *keys, release, admin)
         server.add_user(RADOSGW_USER, *keys)
         return subprocess.call(
-            [*PYTEST, "tests/contract/bank", *options], cwd=CLONE, env=os.environ | server.environment()
+            [*PYTEST, "-n2", "--dist=worksteal", "tests/contract/bank", *options],
+            cwd=CLONE,
+            env=os.environ | server.environment(),
         )
 
 
