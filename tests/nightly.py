@@ -45,6 +45,8 @@ WITHOUT_RIG = {
     "schedules": pytest("-s", "tests/unit/policy", "tests/unit/controllers/policy"),
     "fuzz": ["-m", "tests.fuzz", "all", "--seconds", str(FUZZ_SECONDS)],
     "files": pytest("tests/contract/files", "tests/contract/images/test_nbd.py"),
+    "ceph-18": ["-m", "tests.contract.ceph.release", "18.2"],
+    "ceph-20": ["-m", "tests.contract.ceph.release", "20.2"],
     "sets": pytest("tests/crash/test_sets.py", "tests/unit/kube/test_hooks.py"),
     "watch": pytest("tests/unit/kube/test_watch.py"),
 }

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import sys
 from collections.abc import Iterator
 from pathlib import Path
@@ -33,7 +34,8 @@ def kubeconfig(kubeconfig_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("KUBECONFIG", str(kubeconfig_path))
 
 
-@pytest.fixture(scope="session")
+# A shared server would credit the time and the coverage of all files to the first one.
+@pytest.fixture(scope="module" if "CINDERBANK_MEASUREMENTS" in os.environ else "session")
 def forking_python(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
     with fork_server.serving(tmp_path_factory.mktemp("fork-server")) as program:
         yield program
