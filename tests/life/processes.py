@@ -7,5 +7,5 @@ ROOT = Path(__file__).parents[2]
 
 
 def environment(source=ROOT / "operator"):
-    inherited = {name: os.environ[name] for name in ("PATH", "COVERAGE_PROCESS_START") if name in os.environ}
-    return {**inherited, "PYTHONPATH": str(source), "PYTHONHASHSEED": "0"}
+    # openstacksdk needs HOME if the user has no entry in /etc/passwd, as in many containers.
+    return {"PATH": os.environ["PATH"], "HOME": "/nonexistent", "PYTHONPATH": str(source), "PYTHONHASHSEED": "0"}

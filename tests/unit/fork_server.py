@@ -71,7 +71,7 @@ def serving(folder: Path) -> Iterator[Path]:
         f'#!/bin/sh\ncase "$*" in "-m cinderbank "* | "-P -m cinderbank "*) exec {client} "$@";; esac\nexec {real} "$@"\n'
     )
     program.chmod(0o700)
-    environment = {"PYTHONPATH": os.pathsep.join(filter(None, sys.path)), **TUNING}
+    environment = {"PYTHONPATH": os.pathsep.join(filter(None, sys.path)), "HOME": str(folder), **TUNING}
     command = [sys.executable, "-P", __file__]
     with subprocess.Popen(
         command, cwd=folder, env=environment, stdin=subprocess.PIPE, stdout=subprocess.PIPE, start_new_session=True

@@ -3,20 +3,19 @@
 from __future__ import annotations
 
 import json
-import os
 import subprocess
 import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
 from cinderbank.ui.plans import Plans
+from tests.life.processes import environment
 from tests.rig.paths import CLONE
 
 
 def test_each_deed_has_its_guards_and_its_effect() -> None:
-    environment = {"PATH": os.environ["PATH"], "PYTHONPATH": str(CLONE / "operator"), "PYTHONHASHSEED": "0"}
     command = [sys.executable, "-m", "tests.ui.life"]
-    done = subprocess.run(command, cwd=CLONE, env=environment, capture_output=True, text=True)
+    done = subprocess.run(command, cwd=CLONE, env=environment(), capture_output=True, text=True)
     assert done.returncode == 0, done.stderr
     results = json.loads(done.stdout.splitlines()[-1])
     assert set(results.values()) == {"ok"}, "\n".join(f"{name}: {result}" for name, result in results.items())
