@@ -134,7 +134,6 @@ def test_a_bank_that_is_not_there_is_waited_for(home: Namespace, operator: Opera
     home.wait_gone("bchk", "early", seconds=LIMIT_SECONDS)
 
 
-@pytest.mark.nightly
 def test_the_newest_scheduled_checks_are_kept(home: Namespace, operator: OperatorProcess) -> None:
     def made() -> set[str]:
         return set(home.run("get", "bchk", "-l", "cinderbank.io/bank=main", "-o", "name").split())
