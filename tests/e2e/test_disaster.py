@@ -91,3 +91,5 @@ def test_the_runbook_as_written(stage: Stage, b: Running, scene: Scene, lost: Lo
     assert b.site.cloud.temporaries() == []
     for new in listed.values():
         b.site.cloud.delete_volume(new)
+    # A later `init --failover-from lost --all-namespaces` would find these restores.
+    there.run("delete", "namespace", "recovered", "--timeout=200s")
