@@ -22,6 +22,7 @@ from tests.bench import (
     files,
     fleet,
     growth,
+    headline,
     imports,
     jobs,
     locks,
@@ -46,6 +47,7 @@ from tests.rig.progress import Progress
 QUICK_RESULTS = CLONE / ".bench" / "quick"
 DOCS = CLONE / "docs"
 RUN: dict[str, Callable[[Bench, Any], None]] = {
+    "headline": headline.run,
     "nights": nights.run,
     "locks": locks.run,
     "files": files.run,

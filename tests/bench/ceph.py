@@ -90,13 +90,13 @@ def replace_cases(bench: Bench, cases: Mapping[str, Callable[[], None]]) -> None
 
 
 @contextmanager
-def ceph_operator(site: Site) -> Iterator[OperatorProcess]:
+def ceph_operator(site: Site, install: Callable[[Site], dict[str, str]] = devices.install) -> Iterator[OperatorProcess]:
     """It has both Ceph keys. Its rate limit is the default, which OperatorProcess would raise."""
     namespace = new_namespace()
     with tempfile.TemporaryDirectory(prefix="bench-") as folder:
         write_client_files(site, Path(folder))
         settings = {
-            **devices.install(site),
+            **install(site),
             "CINDERBANK_NAMESPACES": namespace,
             "CINDERBANK_CEPH_CLUSTERS": json.dumps([{**cluster_entry(site, "rig", namespace), "directory": folder}]),
             "CINDERBANK_CLOUD_REQUESTS_PER_SECOND": str(Settings.model_fields["cloud_requests_per_second"].default),

@@ -72,6 +72,10 @@ RATIOS: dict[str, Ratio] = {
         for case, action in _CEPH_INCREMENTALS.items()
         for short, peer in (("cinder_backup_zstd", names.ZSTD), ("rbd_export_diff", names.EXPORT_DIFF))
     },
+    **{
+        f"headline_{name}_vs_cinder_backup_zstd": Ratio("headline", action, case, names.ZSTD, names.OWN_CEPH)
+        for name, (_, case, action) in names.HEADLINE.items()
+    },
     "first_backup_vs_without_patches": Ratio("far", names.FULL, names.NEAR, names.OWN_WITHOUT_PATCHES),
     "served_vs_export": Ratio("files", names.READ_ALL, names.PLAIN, names.EXPORTED, names.SERVED),
     "served_encrypted_vs_export": Ratio("files", names.READ_ALL, names.WITH_PATCHES, names.EXPORTED, names.SERVED),
@@ -309,11 +313,14 @@ def _fetched_times_stored(rows: Sequence[Measurement]) -> float | str:
 _LARGE_FAILOVER = partial(_restore_times, (names.ZSTD, names.LARGE), (names.OWN_CEPH, names.LARGE))
 _LARGE_BY_SMALL = partial(_restore_times, (names.OWN_CEPH, names.LARGE), (names.OWN_CEPH, names.SMALL))
 STANDBY: dict[str, tuple[Callable[[Sequence[Measurement]], float | str], str]] = {
-    "standby_failover_vs_cinder_backup_zstd": (_LARGE_FAILOVER, "at least 5"),
-    "standby_failover_8_gib_times_1_gib": (_LARGE_BY_SMALL, "at most 1.5"),
-    "standby_fetched_times_stored": (_fetched_times_stored, "at most 2"),
+    "standby_failover_vs_cinder_backup_zstd": (
+        _LARGE_FAILOVER,
+        "cinder-backup's restore of 8 GiB, divided by the failover",
+    ),
+    "standby_failover_8_gib_times_1_gib": (_LARGE_BY_SMALL, "failover of 8 GiB, divided by that of 1 GiB"),
+    "standby_fetched_times_stored": (_fetched_times_stored, "bytes fetched, divided by bytes stored"),
 }
-"""Each figure with its target."""
+"""Each figure with its title."""
 
 
 def _of_standby(figure: Callable[[Sequence[Measurement]], float | str], results: Results) -> float | str:

@@ -17,6 +17,7 @@ from tests.stage.site import Site, Stage
 
 SITE = "a"
 GROUPS = {
+    "headline": ("openstack", "kubernetes", "s3", "peers"),
     "nights": (),
     "locks": (),
     "files": (),

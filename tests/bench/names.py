@@ -115,3 +115,14 @@ IMPORT, COPY, SPARSE_TIB = "import", "cp, then sync", "sparse, 1 TiB"
 """Part `import`, which also has these two images."""
 BY_SIZE, BY_USE = "by size", "by use"
 """The curves of part `growth`; each case begins with one of them."""
+
+HEADLINE = {
+    "large_backup": ("First backup, 8 GiB", LARGE, FULL),
+    "large_incremental": ("Incremental backup, 8 GiB, 1 % changed", LARGE, ONE_PERCENT),
+    "large_restore": ("Restore, 8 GiB", LARGE, RESTORE),
+    "half_backup": ("First backup, 2 GiB, half full", "half", FULL),
+    "half_restore": ("Restore, 2 GiB, half full", "half", RESTORE),
+    "fleet_backup": ("First backup, twelve volumes at once", FLEET, FULL),
+    "fleet_restore": ("Restore, twelve volumes at once", FLEET, RESTORE),
+}
+"""The title, case and action of each row of part `headline`."""

@@ -10,8 +10,8 @@ from pathlib import Path
 from tests.bench.names import CEPH_CASES, WORKLOADS
 
 PARTS = (
-    "nights", "locks", "files", "far", "fleet", "peers", "ceph", "transports", "standby", "path", "import", "growth",
-    "memory", "policies", "backups", "jobs", "search", "page",
+    "headline", "nights", "locks", "files", "far", "fleet", "peers", "ceph", "transports", "standby", "path", "import",
+    "growth", "memory", "policies", "backups", "jobs", "search", "page",
 )  # fmt: skip
 """In the order in which they run."""
 

@@ -13,6 +13,21 @@ cinder-backup runs with the settings of its S3 driver and with zstd compression,
 """
 
 PARTS = {
+    "headline": """
+### Headline
+
+All times in this table come from one run of `make bench PARTS=headline`, which measures each case once. They run from the
+request until the backup or restore is Completed, and include snapshots, the start of the Job's Pod and the cleanup.
+The first three columns are cinderbank's [transports](transport.md), and a dash means not measured.
+
+{seconds}
+
+The volumes are on Ceph and contain random data. The 8 GiB volume is full, and the twelve volumes are
+[described below](#twelve-volumes-at-once). Each restore is compared with the original, which is not timed.
+
+**The ratios depend on the processor.** cinder-backup computes SHA-256 of every byte, so it is much faster on a processor
+with SHA instructions. Of [the machines](#how-it-was-measured), the EPYC has them and the Xeon does not.
+""",
     "nights": """
 ### Size of daily incremental backups
 
@@ -52,10 +67,7 @@ During the 30-day test, the peak memory of a Job was {peak_mib} MiB.
 
 The table shows the median seconds until a backup or restore with the [Ceph transport](ceph.md) is Completed, including
 the snapshot, the start of the Job's Pod and the cleanup. The operator has its default settings, and Ceph uses cephx.
-cinderbank and cinder-backup take turns with the same volumes.
-
-**The ratios depend on the processor.** cinder-backup computes SHA-256 of every byte, so it is much faster on a processor
-with SHA instructions. Compare times only between parts that ran on [the same machine](#how-it-was-measured).
+cinderbank and cinder-backup alternate on the same volumes. The cases of the [headline](#headline) are not repeated.
 
 {seconds}
 
@@ -87,13 +99,12 @@ a separate run with the same volume contents. The next two sections compare them
 The test uses twelve 1 GiB volumes on Ceph, of which four each are 5, 50 and 100 % full. Both tools use their defaults:
 `transport: Auto` and 8 concurrent transfers for cinderbank, and 15 concurrent operations for cinder-backup. The time
 runs from the request until the last volume has finished. All restored data is compared with the original.
-The operator has no Ceph key, so Auto chooses Device.
+The operator has no Ceph key, so Auto chooses Device. The [headline](#headline) has the Ceph transport.
 
 {seconds}
 
 Both cores are saturated. For the backups, cinderbank's Jobs use {own_cpu} CPU seconds and cinder-backup uses {peer_cpu}.
 However, cinderbank's snapshots, attachments and Pods run on the same two cores.
-[ADR 35](adr/0035-auto-takes-the-faster-transport.md#many-volumes-at-once) has the profile.
 """,
     "peers": """
 ### One volume at a time
@@ -117,13 +128,13 @@ The Device transport has a fixed overhead. Most of it is spent waiting for the k
 
 A [standby](standby.md) follows one volume through a ReadOnly BackupBank. It uses the Ceph transport with the
 [same setup as above](#the-ceph-transport): default operator settings, cephx, and Jobs in Pods. One cloud and one operator
-serve both the backups and the standby. For the two figures with `times` in their names, lower is better.
+serve both the backups and the standby. For the last two ratios, lower is better.
 
 {ratios}
 
 The volumes are full of random data, and each tool backs them up once. Before each failover, a new standby is filled with
 that backup, so no changes remain to be applied. The time runs from creating the VolumeRestore until it is Completed.
-Failovers of the larger volume take turns with cinder-backup's restores of it (zstd). The ratios compare the medians.
+Failovers of the larger volume alternate with cinder-backup's restores of it (zstd). The ratios compare the medians.
 
 {seconds}
 

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-import hashlib
 import shlex
 import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import replace
 from functools import partial
+
+from blake3 import blake3
 
 from tests.bench import names
 from tests.bench.bench import Bench
@@ -47,7 +48,7 @@ class RbdImage:
 
     def digest(self) -> str:
         """Equal only for equal bytes. Unlike `Site.volume_sha256`, it needs no disk space and does not hash zeros."""
-        digest, zeros = hashlib.sha256(), bytes(MIB)
+        digest, zeros = blake3(), bytes(MIB)
         command = [*self._rbd, "export", "--no-progress", self._name, "-"]
         with subprocess.Popen(command, stdout=subprocess.PIPE, pipesize=MIB) as export:
             assert export.stdout is not None

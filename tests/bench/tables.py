@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Container, Iterable, Sequence
 from itertools import chain, pairwise, product
 from statistics import mean, median
 
@@ -75,6 +75,16 @@ def _ratio(peer: float | None, own: float | None) -> str:
 def _peak_mib(rows: Rows) -> str:
     own = [row.peak_mib for row in rows if row.peak_mib and row.tool.startswith(names.OWN)]
     return _number(max(own, default=None), 0)
+
+
+def _headline(rows: Rows) -> Blanks:
+    tools = {"Ceph": names.OWN_CEPH, "Device": names.OWN, "Glance": names.OWN_GLANCE, "cinder-backup": names.ZSTD}
+    lines = []
+    for title, case, action in names.HEADLINE.values():
+        seconds = [round(_median(rows, action, tool, case) or 0) for tool in tools.values()]
+        best = min(filter(None, seconds), default=None)
+        lines.append((title, *(f"**{each} s**" if each == best else f"{each} s" if each else NONE for each in seconds)))
+    return {"seconds": table(("", *tools), lines)}
 
 
 def _nights(rows: Rows) -> Blanks:
@@ -227,7 +237,7 @@ def _fixed_seconds(rows: Rows) -> str:
     return table(head, [("seconds", *(_number(median(each)) for each in zip(*runs, strict=True)))])
 
 
-def _ceph(rows: Rows) -> Blanks:
+def _ceph(rows: Rows, in_headline: Container[tuple[str, str]] = ()) -> Blanks:
     """A row for each operation that the Ceph transport has completed."""
     own = [row for row in rows if row.tool == names.OWN_CEPH and not row.error]
     actions = (names.FULL, names.INCREMENTAL, names.ONE_PERCENT, names.ONE_DAY, names.RESTORE)
@@ -238,9 +248,10 @@ def _ceph(rows: Rows) -> Blanks:
         title = (_ceph_volume(runs[0]), action)
         tools = (names.OWN_CEPH, names.ZSTD, names.EXPORT_DIFF, names.OWN, names.OWN_GLANCE)
         ceph, peer, *others = (_median(rows, action, tool, case) for tool in tools)
-        seconds.append(
-            (*title, str(len(runs)), _number(ceph), _number(peer), _ratio(peer, ceph), *map(_number, others))
-        )
+        if (case, action) not in in_headline:
+            seconds.append(
+                (*title, str(len(runs)), _number(ceph), _number(peer), _ratio(peer, ceph), *map(_number, others))
+            )
         sizes = [
             _median_mib(runs, each) if action != names.RESTORE else NONE
             for each in (names.READ_BYTES, names.STORED_BYTES)
@@ -327,8 +338,8 @@ def _import(rows: Rows) -> Blanks:
         for tool in (names.OWN, names.OWN_ENCRYPTED, names.BORG, names.RESTIC, names.COPY)
     ]
     ratios = [
-        (f"`{name}`", *(_ratio(of(ratio.peer, case), of(ratio.own, case)) for case in cases))
-        for name, ratio in figures.RATIOS.items()
+        (f"{ratio.own}, against {ratio.peer}", *(_ratio(of(ratio.peer, case), of(ratio.own, case)) for case in cases))
+        for ratio in figures.RATIOS.values()
         if (ratio.part, ratio.case) == ("import", names.RANDOM)
     ]
     return {
@@ -343,19 +354,18 @@ def _import(rows: Rows) -> Blanks:
 
 def _standby(rows: Rows) -> Blanks:
     ratios = [
-        (f"`{name}`", target, NONE if isinstance(value := figure(rows), str) else f"**{value:.2f}**")
-        for name, (figure, target) in figures.STANDBY.items()
+        (title, NONE if isinstance(value := figure(rows), str) else f"**{value:.2f}**")
+        for figure, title in figures.STANDBY.values()
     ]
     seconds = [
-        (title, _number(_median(rows, names.RESTORE, tool, case, "size_gib"), 0), str(found.count),
+        ("failover", _number(_median(rows, names.RESTORE, names.OWN_CEPH, case, "size_gib"), 0), str(found.count),
          *map(_number, (found.median, found.least, found.most)))
-        for title, tool in (("failover", names.OWN_CEPH), ("cinder-backup restore", names.ZSTD))
         for case in (names.SMALL, names.LARGE)
-        if (found := summary(rows, names.RESTORE, tool, case))
+        if (found := summary(rows, names.RESTORE, names.OWN_CEPH, case))
     ]  # fmt: skip
     fetched, stored = figures.standby_updates(rows)
     return {
-        "ratios": table(("figure", "target", "measured"), ratios, texts=2),
+        "ratios": table(("", "ratio"), ratios),
         "seconds": table(("", "GiB", "runs", "median, s", "fastest, s", "slowest, s"), seconds),
         "days": _number(len(stored) or None, 0),
         "fetched": _number(sum(fetched) / MIB or None),
@@ -424,6 +434,7 @@ def _page(rows: Rows) -> Blanks:
 
 
 OF_PART: dict[str, Callable[[Rows], Blanks]] = {
+    "headline": _headline,
     "nights": _nights,
     "locks": _locks,
     "files": _files,
@@ -446,6 +457,11 @@ OF_PART: dict[str, Callable[[Rows], Blanks]] = {
 
 
 def blanks(part: str, results: figures.Results) -> Blanks:
-    """Part `ceph` also shows the times of part `transports`."""
-    borrowed = results["transports"].measurements if part == "ceph" and "transports" in results else ()
-    return OF_PART[part]([*results[part].measurements, *borrowed])
+    """Part `ceph` also shows the times of part `transports`. No other part shows a time that `headline` has."""
+    measured = {name: result.measurements for name, result in results.items()}
+    in_headline = {(row.case, row.action) for row in measured.get("headline", ()) if not row.error}
+    if part == "ceph":
+        return _ceph([*measured[part], *measured.get("transports", ())], in_headline)
+    if part == "peers":
+        return _peers([row for row in measured[part] if (row.case, row.action) not in in_headline])
+    return OF_PART[part](measured[part])

@@ -77,6 +77,17 @@ def test_a_case_replaces_only_its_own_results_and_other_bytes_leave_no_time() ->
     ]
 
 
+def test_a_time_of_the_headline_stands_only_there() -> None:
+    def measured(name: str, seconds: float):
+        return part(name, replace(LARGE, seconds=seconds), replace(LARGE, tool=names.ZSTD, seconds=seconds + 1))
+
+    text = report.markdown(
+        {"headline": measured("headline", 11), **{it: measured(it, 777) for it in ("ceph", "peers")}}
+    )
+    assert "| First backup, 8 GiB | **11 s** | – | – | 12 s |" in text
+    assert "778" not in text
+
+
 def test_the_page_shows_device_beside_ceph_and_names_what_is_absent() -> None:
     def of(tool: str, seconds: float) -> Measurement:
         return replace(LARGE, tool=tool, seconds=seconds)
