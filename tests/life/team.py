@@ -24,7 +24,14 @@ from cinderbank.bank.bank import StoredBank
 from cinderbank.client.spec_overrides import merged
 from cinderbank.facts import ServerFacts
 from cinderbank.kube.hooks import ANNOTATION
-from cinderbank.kube.paths import claim_path, namespace_path, object_path, persistent_volume_path, secret_path
+from cinderbank.kube.paths import (
+    claim_path,
+    collection_path,
+    namespace_path,
+    object_path,
+    persistent_volume_path,
+    secret_path,
+)
 from cinderbank.kube.pvc.driver_options import ZONE_LABEL
 from tests.fakes.quota import CINDER_DEFAULTS
 from tests.life.cluster import copied
@@ -77,7 +84,8 @@ class Backup:
     is_encrypted: bool
     run_size: int
     """The number of the application's disks that were selected when the run began."""
-    policy_uid: str = ""
+    series: str = ""
+    """Equal for the runs that a policy counts together."""
     is_repeat: bool = False
     is_damaged: bool = False
 
@@ -227,7 +235,7 @@ class Team:
         in_bank = [it for each in run for it in self.whole(each.disk) if it.at > each.at]
         until = max((it.at for it in in_bank if it.run), default=run[0].at)
         made = (it for each in run for it in each.disk.backups if each.at < it.at <= until)
-        of_policy = [it for it in made if it.run not in ("", run[0].run) and it.policy_uid == run[0].policy_uid]
+        of_policy = [it for it in made if it.run not in ("", run[0].run) and it.series == run[0].series]
         return max(len({it.run or it.id for it in found if not it.is_repeat}) for found in (in_bank, of_policy))
 
     def _owner_of(self, volume_id):
@@ -259,9 +267,18 @@ class Team:
             assert frozen and frozen >= running, f"consistent: only {frozen} were frozen at {at}"
         about = transfer.source.id, at, snapshot.content, run, is_frozen, is_encrypted
         size = sum(each.was_selected(created_at) for each in self.of(disk.app))
-        policy = self.kube.get(object_path("VolumeBackupPolicy", "team", disk.app))
-        uid = policy["metadata"]["uid"] if policy else ""
-        disk.backups.append(Backup(transfer.backup_id, disk, *about, size, uid, "cinderbank.io/repeat" in labels))
+        series = self._series(disk.app) if run else ""
+        disk.backups.append(Backup(transfer.backup_id, disk, *about, size, series, "cinderbank.io/repeat" in labels))
+
+    def _series(self, app):
+        """A recreated policy continues to count the runs whose VolumeBackups it still has, or has adopted."""
+        with_object = {
+            raw.get("status", {}).get("backupID") for raw in self.kube.stored(collection_path("VolumeBackup", "team"))
+        }
+        if earlier := [each for disk in self.of(app) for each in disk.backups if each.run and each.id in with_object]:
+            return max(earlier, key=lambda each: each.at).series
+        policy = self.kube.get(object_path("VolumeBackupPolicy", "team", app))
+        return policy["metadata"]["uid"] if policy else ""
 
     def origin_of(self, transfer):
         """Returns the snapshot that a backup has read, and the labels and the creation time of its VolumeBackup."""
