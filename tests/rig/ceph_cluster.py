@@ -69,6 +69,7 @@ class CephCluster:
         self.ceph("osd", "set-require-min-compat-client", "reef")  # for the read balancer
         if self.has_key_types:
             self.ceph("mon", "set", "auth_allowed_ciphers", "aes,aes256k")
+            self.ceph("config", "set", "mon", "mon_auth_allow_insecure_key", "true")
         self._require_release(mon=1, mgr=1, osd=len(OSDS))
 
     @property
