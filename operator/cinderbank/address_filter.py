@@ -1,8 +1,8 @@
 """Checks to which addresses the operator and its jobs connect for a user's cloud or S3 store.
 
-A user who writes a Secret or a BackupBank chooses the hosts, and can read in his bank what they answer. So each new
+A user who writes a Secret or a BackupBank chooses the hosts, and can read their responses in the bank. So each new
 connection checks the address that the host name resolves to. Checking only the name, or only once, would not be enough.
-An answer must also keep a minimum speed, so that a server cannot hold a thread by sending slowly.
+A response must also keep a minimum speed, so that a server cannot hold a thread by sending slowly.
 """
 
 from __future__ import annotations
@@ -34,10 +34,10 @@ METADATA = tuple(
 """Metadata services, where clouds give credentials to their own machines. They are always denied."""
 
 LOOPBACK = tuple(map(ip_network, ("127.0.0.0/8", "::1", "0.0.0.0/8", "::")))
-"""Linux connects to this machine for the unspecified address, too."""
+"""Includes the unspecified addresses, for which Linux also connects to the local host."""
 
 PATIENCE_SECONDS, SLOWEST_BYTES_PER_SECOND = 120.0, 2048
-"""The time limit of an answer, from its first byte. It grows by a second for each SLOWEST_BYTES_PER_SECOND received."""
+"""The timeout of a response starts at its first byte, and grows by a second per `MIN_BYTES_PER_SECOND` bytes."""
 
 _NAT64 = ip_network("64:ff9b::/96")
 _denied: tuple[Network, ...] = METADATA
@@ -58,33 +58,33 @@ class AddressDenied(NewConnectionError):
 
 
 def deny(networks: Iterable[str | Network]) -> None:
-    """Denies these networks, and METADATA, to the whole process. Call it once, at the start; a later call replaces them."""
+    """Deny these networks and `METADATA_NETWORKS` in this process. Call it at startup; a later call replaces them."""
     global _denied
     _denied = tuple(dict.fromkeys((*METADATA, *map(ip_network, networks))))
 
 
 def denied() -> tuple[str, ...]:
-    """Returns the denied networks, as `deny` takes them in another process."""
+    """Return the denied networks as strings, which another process can pass to `deny_networks`."""
     return tuple(map(str, _denied))
 
 
 def is_denied(address: str) -> bool:
-    """Also recognizes an IPv4 address inside of an IPv6 address. Raises ValueError if `address` is not an IP address."""
-    found = ip_address(address)
-    ways: list[IPv4Address | IPv6Address | None] = [found]
-    if isinstance(found, IPv6Address):
-        ways += [found.ipv4_mapped, found.sixtofour]
-        if found in _NAT64:
-            ways.append(IPv4Address(int(found) & 0xFFFFFFFF))
-    return any(way in network for way in ways if way is not None for network in _denied)
+    """Return whether the IP address, or an IPv4 address embedded in it, is denied. Raise ValueError if invalid."""
+    parsed = ip_address(address)
+    forms: list[IPv4Address | IPv6Address | None] = [parsed]
+    if isinstance(parsed, IPv6Address):
+        forms += [parsed.ipv4_mapped, parsed.sixtofour]
+        if parsed in _NAT64:
+            forms.append(IPv4Address(int(parsed) & 0xFFFFFFFF))
+    return any(form in network for form in forms if form is not None for network in _denied)
 
 
 class _Timed(RawIOBase):
-    """Reads one answer. The timeout of a socket is not enough, because it starts again with every byte."""
+    """Reads one response within a time limit. A socket timeout is not enough, because every byte restarts it."""
 
     def __init__(self, raw: Any) -> None:
         self._raw = raw
-        self.seconds_per_byte = 0.0  # for headers, which could be an endless series of `100 Continue`
+        self.seconds_per_byte = 0.0  # headers earn no time: they could be an endless series of `100 Continue`
         self._left_seconds: float | None = None
 
     def readable(self) -> bool:
@@ -97,8 +97,8 @@ class _Timed(RawIOBase):
     def readinto(self, buffer: Any) -> int:
         began = time.monotonic()
         count: int = self._raw.readinto(buffer)
-        left = PATIENCE_SECONDS if self._left_seconds is None else self._left_seconds - (time.monotonic() - began)
-        self._left_seconds = left + count * self.seconds_per_byte
+        remaining = PATIENCE_SECONDS if self._left_seconds is None else self._left_seconds - (time.monotonic() - began)
+        self._left_seconds = remaining + count * self.seconds_per_byte
         if self._left_seconds < 0:
             raise TimeoutError("the response is arriving too slowly")
         return count
@@ -106,13 +106,13 @@ class _Timed(RawIOBase):
 
 class _Answer(HTTPResponse):
     def begin(self) -> None:
-        self.fp = BufferedReader(timed := _Timed(self.fp.detach()))
+        self.fp = BufferedReader(reader := _Timed(self.fp.detach()))
         super().begin()
-        timed.seconds_per_byte = 1 / SLOWEST_BYTES_PER_SECOND
+        reader.seconds_per_byte = 1 / SLOWEST_BYTES_PER_SECOND
 
 
 class _Checked(HTTPConnection):
-    """Resolves the name itself, so that it connects to the address that was checked."""
+    """A connection that resolves the host name itself, so that it connects only to addresses that it has checked."""
 
     response_class = _Answer
 
@@ -126,7 +126,7 @@ class _Checked(HTTPConnection):
             raise NameResolutionError(self.host, self, socket.gaierror(str(error))) from error
         addresses = list(dict.fromkeys(str(row[4][0]) for row in rows))
         for address in addresses:
-            if is_denied(address):  # one is enough: the owner of the name chooses their order
+            if is_denied(address):  # refuse if any is denied, because the owner of the name chooses their order
                 raise AddressDenied(name, address)
         try:
             for address in addresses[:-1]:
@@ -154,6 +154,6 @@ class _TlsPool(HTTPSConnectionPool):
 
 
 def checked(pools: PoolManager) -> PoolManager:
-    """Changes the pool manager so that new connections check their address; returns it."""
+    """Make the new connections of the pool manager check their address and response speed. Return the manager."""
     pools.pool_classes_by_scheme = {"http": _Pool, "https": _TlsPool}
     return pools

@@ -75,25 +75,24 @@ LOOP_LAG_LIMIT_SECONDS = 30.0
 TRANSFERS_AT_ONCE = {False: 2, True: 8}
 """Default number of slots, by whether each transfer has a Pod of its own."""
 CHECKS_AT_ONCE = 1
-"""For each namespace. A check reads as fast as it can. It may run beside backups, but never beside another check."""
+"""Concurrent checks per namespace. A check reads as fast as it can, so it may overlap with backups but not checks."""
 COLLECTIONS_AT_ONCE = 1
 JOB_WAKE_SECONDS = 2.0
 """A job reports its progress twice a second; its object is processed at this interval, and when the job ends."""
 SET_WAKE_SECONDS = 0.2
 """Short, because an application may be frozen while the members of a set wait for each other."""
 POLICY_WAKE_SECONDS = 20.0
-"""Each backup that starts or ends concerns its policy; a policy is processed at most at this interval."""
+"""Minimum interval at which backups that start or end trigger a reconciliation of their policy."""
 
 LONGEST_SECRET_SECONDS = 600.0
 RESTING_SECONDS = 0.05
-"""The interval between objects that are retried after a start although they wait after an error."""
+"""After a restart, objects that are in error back-off are retried one after another, at this interval."""
 
 
 def run_operator(settings: Settings) -> int:
-    """Runs the operator until SIGTERM or SIGINT. Returns exit code 0, or 1 if it cannot continue.
+    """Run the operator until SIGTERM or SIGINT. Return exit code 0, or 1 if it cannot continue.
 
-    In a Pod it first waits until no other operator of this namespace works. Call it in the main thread, as signal
-    handlers need it.
+    In a Pod, first wait to become the leader. Call this in the main thread, as it installs signal handlers.
     """
     stop = threading.Event()
     for number in (signal.SIGTERM, signal.SIGINT):
@@ -124,7 +123,7 @@ def run_operator(settings: Settings) -> int:
 
 
 def _stand_by(settings: Settings, lease: Lease, stop: threading.Event) -> bool:
-    """Serves the probes until this process holds the Lease. Returns False if it was stopped before."""
+    """Serve the probes until this process holds the Lease. Return False if it is stopped first."""
     probes = ProbeServer(
         settings.listen_address, settings.listen_port, healthz=list, readyz=lease.problems, metrics=Metrics().render
     )
@@ -136,7 +135,7 @@ def _stand_by(settings: Settings, lease: Lease, stop: threading.Event) -> bool:
 
 
 class _Observer(NamedTuple):
-    """A component with per-object state. `see` gets the listed or watched objects that `wants` accepts."""
+    """A component with per-object state. `observe` gets each listed or watched object for which `accepts` is true."""
 
     forget: Callable[[Key], None]
     see: Callable[[Key, Raw], None] = lambda key, raw: None
@@ -144,12 +143,12 @@ class _Observer(NamedTuple):
 
 
 class Operator:
-    """Everything that exists once per process."""
+    """Creates, starts and stops the components of the operator process, and routes events to the work queue."""
 
     def __init__(
         self, settings: Settings, api: KubeApi, folder: Path, stop: threading.Event, lease: Lease | None = None
     ) -> None:
-        """`stop` ends `run`. `lease` is held by this process, and released at the end."""
+        """Create the components. Setting `stop` ends `run`. `lease` must be held, and is released at shutdown."""
         self._settings = settings
         self._folder = folder
         self._stop = stop
@@ -159,8 +158,8 @@ class Operator:
         self._context = context = self._make_context(api)
         backups, restores, banks = BackupReconciler(context), RestoreReconciler(context), BankReconciler(context)
         copies, errors = CopyReconciler(context, banks.reconcile), ErrorReporter(context)
-        borrowers = Borrowers(lambda key: self._queue.wake(key, SET_WAKE_SECONDS))
-        standbys = StandbyReconciler(context, borrowers)
+        lease_requests = Borrowers(lambda key: self._queue.wake(key, SET_WAKE_SECONDS))
+        standbys = StandbyReconciler(context, lease_requests)
         self._works: dict[str, Work] = {
             VOLUME_STANDBY: partial(errors.run, standbys.reconcile),
             VOLUME_BACKUP_POLICY: PolicyReconciler(context).reconcile,  # it reports its failures itself
@@ -180,7 +179,7 @@ class Operator:
             _Observer(restores.forget, restores.see, lambda it, _: it.must_run and it.key.kind == VOLUME_RESTORE),
             *(_Observer(each.forget) for each in (errors, banks, copies, standbys)),
             *(_Observer(each.forget) for each in self._jobs),  # late: ending a job may fail
-            _Observer(borrowers.forget, borrowers.see),
+            _Observer(lease_requests.forget, lease_requests.see),
         ]
         self._namespaces = namespaces = Namespaces(
             api, settings.namespaces, context.clock, on_listed=self._on_listed, on_change=self._on_namespace
@@ -217,7 +216,7 @@ class Operator:
         )
 
     def run(self) -> int:
-        """Runs until `stop` is set. Returns the exit code."""
+        """Run until `stop` is set, and return the exit code."""
         self._context.metrics.leader.set(1)
         self._context.metrics.count_at_scrape(self._gauges)
         self._probes.start()
@@ -246,7 +245,7 @@ class Operator:
         return 0
 
     def _shut_down(self) -> None:
-        """Stops the watches first, then the workers, then the jobs, so that nothing new starts during the shutdown."""
+        """Stop the watches first, then the workers, then the jobs, so that nothing new starts during the shutdown."""
         deadline = time.monotonic() + self._settings.shutdown_grace_seconds
         self._stop.set()
         self._queue.close()
@@ -254,8 +253,8 @@ class Operator:
         idle = self._workers.join(max(1.0, deadline - time.monotonic()))
         if not idle:
             log.warning("some reconciliations are still running; the next operator will resume them")
-        for jobs in self._jobs:
-            jobs.close()
+        for runner in self._jobs:
+            runner.close()
         self._context.events.close(1.0)
         self._context.clouds.close()
         if self._lease is not None and idle:
@@ -264,18 +263,18 @@ class Operator:
         log.info("ended")
 
     def _work(self, key: Key) -> float | None:
-        """Does the work of one key of the queue; returns the seconds until it is due again."""
+        """Process one key of the work queue. Return the seconds until it is due again, or None to not requeue it."""
         if key.kind == CONFIG_MAP:
             return self._chores[key.name]()
         if key.kind == NAMESPACE:
             return self._namespaces.check(key.name)
-        rest_seconds = self._namespaces.rest_seconds(key.namespace)
-        if rest_seconds is not None:
-            if key.kind == SECRET:  # it is asked for again when its objects are listed
-                return self._settings.blocked_retry_seconds if rest_seconds else None
-            if not rest_seconds:
+        pause_seconds = self._namespaces.rest_seconds(key.namespace)
+        if pause_seconds is not None:
+            if key.kind == SECRET:  # queued again when the objects that need it are listed
+                return self._settings.blocked_retry_seconds if pause_seconds else None
+            if not pause_seconds:
                 self._on_gone(key)
-            return rest_seconds or None
+            return pause_seconds or None
         try:
             if key.kind == SECRET:
                 return self._ask(key)
@@ -285,7 +284,7 @@ class Operator:
                 return self._populator.poll(key.namespace)
             return reconcile(key, self._context.api, self._works, self._on_gone)
         except Forbidden:
-            self._check_namespace(key.namespace)  # an open watch outlives the right to it
+            self._check_namespace(key.namespace)  # an open watch continues after its permission is revoked
             raise
 
     # Events that add keys to the queue.
@@ -295,25 +294,25 @@ class Operator:
 
     def _on_namespace(self, name: str) -> None:
         self._check_namespace(name)
-        known = self._context.inventory.keys()
-        for key in sorted((each for each in known if each.namespace == name), key=str):
+        keys = self._context.inventory.keys()
+        for key in sorted((each for each in keys if each.namespace == name), key=str):
             self._queue.add(key)
 
-    def _on_event(self, gone: bool, raw: Raw) -> None:
+    def _on_event(self, is_deleted: bool, raw: Raw) -> None:
         if raw["kind"] == CLAIM:
             self._on_claim(raw)
-        elif gone:
+        elif is_deleted:
             self._populator.see(raw)
-            self._queue.add(key_of(raw))  # its tick handles the deletion, outside of the event loop
+            self._queue.add(key_of(raw))  # a worker handles the deletion, outside the event loop
         else:
             self._see(raw)
 
     def _on_claim(self, raw: Raw) -> None:
-        claim = key_of(raw)
+        pvc = key_of(raw)
         self._populator.see(raw)
-        for key, peer in self._context.claim_restores.of_claim(claim.namespace, claim.name).items():
+        for key, peer in self._context.claim_restores.of_claim(pvc.namespace, pvc.name).items():
             if not peer.is_final:
-                self._queue.wake(key, SET_WAKE_SECONDS)  # an application may be down until it continues
+                self._queue.wake(key, SET_WAKE_SECONDS)  # the application may be down until the restore continues
 
     def _on_listed(self, raw: Raw) -> None:
         key = self._see(raw)
@@ -321,12 +320,13 @@ class Operator:
             self._queue.remind(key)  # in case an earlier request was lost
 
     def _see(self, raw: Raw) -> Key:
+        """Pass a listed or watched object to the inventory and observers, queue what it affects, and return its key."""
         seen = self._context.inventory.see(raw)
         for observer in self._observers:
             if observer.wants(seen, raw):
                 observer.see(seen.key, raw)
         if seen.key.kind in (VOLUME_BACKUP, VOLUME_RESTORE) and (owes_copies(raw) or has_ranges_as_objects(raw)):
-            self._queue.remind(seen.key)  # for the inventory it is finished
+            self._queue.remind(seen.key)  # work remains, although the inventory counts the object as finished
         if seen.must_run:
             for warning in warnings_of(raw):
                 self._context.events.say(raw, DEPRECATED, warning, warning=True)
@@ -340,23 +340,24 @@ class Operator:
         return seen.key
 
     def _rest_seconds(self, next_try_at: datetime | None) -> float:
-        """Returns the delay of an object that waits after an error. A restart often corrects the cause, so it is retried
-        early, but thousands of objects are retried one after another."""
+        """Return how long to delay an object that is in error back-off until `next_try_at`. A restart often corrects
+        the cause, so objects are retried early, but one after another, as there may be thousands."""
         if next_try_at is None:
             return 0.0
         self._resting += 1
-        left_seconds = (next_try_at - self._context.clock.now()).total_seconds()
-        return max(0.0, min(left_seconds, self._resting * RESTING_SECONDS))
+        remaining_seconds = (next_try_at - self._context.clock.now()).total_seconds()
+        return max(0.0, min(remaining_seconds, self._resting * RESTING_SECONDS))
 
     def _ask(self, key: Key) -> float | None:
-        """Reads a Secret for all objects that wait for its change, because the operator may not list or watch Secrets."""
-        about = key.namespace, key.name
+        """Read a Secret that objects wait for, as the operator may not list or watch Secrets. A change wakes them.
+        Return the seconds until the next poll, or None if no object waits."""
+        secret = key.namespace, key.name
         if not self._context.inventory.waiting_for(key):
-            self._secrets.forget(*about)
+            self._secrets.forget(*secret)
             return None
-        self._secrets.find(*about)
-        least_seconds = self._settings.blocked_retry_seconds
-        return max(least_seconds, min(self._secrets.unchanged_seconds(*about) / 10, LONGEST_SECRET_SECONDS))
+        self._secrets.find(*secret)
+        min_seconds = self._settings.blocked_retry_seconds
+        return max(min_seconds, min(self._secrets.unchanged_seconds(*secret) / 10, LONGEST_SECRET_SECONDS))
 
     def _on_secret(self, namespace: str, name: str) -> None:
         for key in self._context.inventory.waiting_for(Key(SECRET, namespace, name, "")):
@@ -377,7 +378,7 @@ class Operator:
         for observer in self._observers:
             observer.forget(key)
         if self._context.devices.are_enabled and key.kind in (VOLUME_BACKUP, VOLUME_RESTORE):
-            delete_device(self._context, key)  # it may have gone without its clean-up
+            delete_device(self._context, key)  # the object may have been deleted without its cleanup
 
     # Construction.
 
@@ -387,15 +388,15 @@ class Operator:
         as_pods = runner == "kubernetes" or (runner == "auto" and is_in_pod())
         transfer_slots = settings.max_concurrent_transfers or TRANSFERS_AT_ONCE[as_pods]
         secrets = self._secrets = KubeSecrets(api, self._on_secret)
-        budget = RateLimiter(
+        limiter = RateLimiter(
             settings.cloud_requests_per_second, lambda outcome: metrics.cloud_requests.labels(outcome).inc()
         )
         transfers = self._runner(api, TRANSFER, transfer_slots, as_pods)
         checks = self._runner(api, CHECK, CHECKS_AT_ONCE, as_pods, spare_pods=transfer_slots)
-        collections = self._runner(api, COLLECTION, COLLECTIONS_AT_ONCE, as_pods, spare_pods=transfer_slots)
-        self._jobs = (transfers, checks, collections)
+        gc_jobs = self._runner(api, COLLECTION, COLLECTIONS_AT_ONCE, as_pods, spare_pods=transfer_slots)
+        self._jobs = (transfers, checks, gc_jobs)
         events = KubeEvents(api, socket.gethostname(), clean=redact)
-        clouds = Clouds(secrets, settings.connection_cache_size, folder / "ca", budget)
+        clouds = Clouds(secrets, settings.connection_cache_size, folder / "ca", limiter)
         roles = AllowedRoles(settings.web_identity_roles, settings.sts_endpoints, settings.web_identity_token_file)
         rate = settings.status_write_rate
         writer = StatusWriter(
@@ -415,7 +416,7 @@ class Operator:
             banks=Banks(secrets, settings.connection_cache_size, folder / "ca", roles=roles),
             transfers=transfers,
             checks=checks,
-            collections=collections,
+            collections=gc_jobs,
             clock=clock,
             identities=UlidMint(clock),
             transfer_slots=transfer_slots,
@@ -458,20 +459,20 @@ class Operator:
     # Health checks.
 
     def _health_problems(self) -> list[str]:
-        """Only what a restart corrects. It corrects no slow cloud or bank, and interrupts the work of all objects."""
-        wrong = []
+        """Return the liveness failures. A slow cloud or bank is not one: a restart would only interrupt all work."""
+        problems = []
         lag = self._informer.lag_seconds()
         if self._informer.alive() and lag > LOOP_LAG_LIMIT_SECONDS:
-            wrong.append(f"the event loop of the watches is {lag:.0f} s late")
-        return wrong
+            problems.append(f"the event loop of the watches is {lag:.0f} s late")
+        return problems
 
     def _readiness_problems(self) -> list[str]:
-        wrong = []
+        problems = []
         age = self._resync.age_seconds()
         if age is None:
-            wrong.append("the first list of all custom resources is not done")
+            problems.append("the first list of all custom resources is not done")
         elif age > 3 * self._settings.resync_interval_seconds:
-            wrong.append(f"the last list of all custom resources is {age:.0f} s old")
+            problems.append(f"the last list of all custom resources is {age:.0f} s old")
         if not self._informer.ready():
-            wrong.append("the watches are not running")
-        return wrong
+            problems.append("the watches are not running")
+        return problems

@@ -15,10 +15,10 @@ V = TypeVar("V")
 
 
 class Cache(Generic[K, V]):
-    """Keeps the `size` values that were used last; thread-safe.
+    """A thread-safe LRU cache of at most `size` values.
 
     Two threads that request the same key at once get the same value. `close` is called for values that are dropped. A
-    caller may still use such a value, so closing MUST leave it usable (a session drops its idle sockets).
+    caller may still use such a value, so closing must leave it usable (a session drops its idle sockets).
     """
 
     def __init__(self, size: int, close: Callable[[V], None] = lambda value: None) -> None:
@@ -29,7 +29,7 @@ class Cache(Generic[K, V]):
         self._lock = threading.Lock()
 
     def get(self, key: K, open_: Callable[[], V]) -> V:
-        """Returns the value of `key`, opened with `open_` if it is not cached. Errors are not cached."""
+        """Return the value of `key`, opened with `open_` if it is not cached. Errors are not cached."""
         with self._lock:
             if key in self._values:
                 self._values.move_to_end(key)
@@ -52,12 +52,12 @@ class Cache(Generic[K, V]):
             return key in self._values
 
     def values(self) -> list[V]:
-        """Returns all values, the one that was used last at the end."""
+        """Return all values, least recently used first."""
         with self._lock:
             return [*self._values.values()]
 
     def shrink(self, weight: Callable[[V], int], most: int) -> None:
-        """Drops the heaviest values until the total weight is at most `most`."""
+        """Evict and close the heaviest values until their total weight is within the limit."""
         with self._lock:
             weights = sorted((weight(value), number, key) for number, (key, value) in enumerate(self._values.items()))
             total = sum(each for each, _, _ in weights)

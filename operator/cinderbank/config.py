@@ -155,9 +155,9 @@ class Settings(BaseModel):
         return self.status_writes_per_second or (5 if "status_write_burst" in self.model_fields_set else None)
 
     def warnings(self) -> list[str]:
-        """One for each deprecated setting that is set, with its successor."""
-        told = ((variable_name(name), _meaning(name)) for name in sorted(self.model_fields_set))
-        return [f"{name} still works. {meaning}" for name, meaning in told if meaning.startswith("Deprecated")]
+        """Return a warning for each deprecated setting that is set, which names its replacement."""
+        settings = ((variable_name(name), _meaning(name)) for name in sorted(self.model_fields_set))
+        return [f"{name} still works. {text}" for name, text in settings if text.startswith("Deprecated")]
 
     @field_validator(
         "namespaces", "csi_auth_urls", "denied_networks", "web_identity_roles", "sts_endpoints", mode="before"
@@ -179,11 +179,8 @@ class SettingsError(Exception):
 
 
 def installed_version() -> str:
-    """Return the version of the code that runs.
-
-    A source tree answers from its pyproject.toml: the metadata of an editable installation is stale after `git pull`, and
-    with PYTHONPATH it may belong to another installation.
-    """
+    """Return the version of the running code. In a source tree, read pyproject.toml: the metadata of an editable
+    installation is stale after `git pull`, and with PYTHONPATH it may belong to another installation."""
     parent = Path(__file__).resolve().parents[1]
     if parent.name == "operator":
         with suppress(OSError, ValueError, KeyError):
@@ -201,18 +198,15 @@ def variable_name(field: str) -> str:
 
 
 def load_settings(environ: Mapping[str, str], **overrides: Any) -> Settings:
-    """Reads the settings from the environment. `overrides` (command-line options) take precedence unless None.
-
-    Raises SettingsError.
-    """
-    known = {variable_name(field): field for field in Settings.model_fields}
+    """Read the settings from `environ`, or raise SettingsError. `overrides` that are not None take precedence."""
+    fields = {variable_name(field): field for field in Settings.model_fields}
     values: dict[str, Any] = {}
     for name, value in environ.items():
         if not name.startswith(PREFIX) or _is_service_link(name, value):
             continue
-        if name not in known:
-            raise SettingsError(f"{name} is not a setting. Remove it, or use one of: {', '.join(sorted(known))}")
-        values[known[name]] = value
+        if name not in fields:
+            raise SettingsError(f"{name} is not a setting. Remove it, or use one of: {', '.join(sorted(fields))}")
+        values[fields[name]] = value
     values.update({field: value for field, value in overrides.items() if value is not None})
     try:
         return Settings(**values)
@@ -243,7 +237,7 @@ def _explain(error: ValidationError) -> str:
 
 
 def settings_reference() -> str:
-    """The content of docs/reference/settings.md, which `make crds` writes."""
+    """Return the content of docs/reference/settings.md, which `make crds` writes."""
     rows = [
         f"| `{variable_name(name)}` | {_shown(field.default)} | {_meaning(name)} |"
         for name, field in Settings.model_fields.items()

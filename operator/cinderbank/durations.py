@@ -1,4 +1,4 @@
-"""The one grammar of durations: numbers with units, such as 90s, 1h30m, 7d or 1y6mo."""
+"""Parses and formats durations: numbers with units, such as 90s, 1h30m, 7d or 1y6mo."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ SECONDS = {
     "m": 60,
     "s": 1,
 }
-"""The longest month and year, so that nothing is deleted earlier than a calendar says."""
+"""A month and a year have their maximum length, so that nothing expires earlier than by the calendar."""
 EXAMPLES = "90s, 30m, 1h30m, 7d or 2w"
 
 _WORDS = {
@@ -30,7 +30,7 @@ _LONGEST_TEXT = 100
 
 
 def read_duration(text: str) -> timedelta | None:
-    """Also reads what people type: "1h 30m", "2 days", 1.5h. Returns None for anything else."""
+    """Parse a duration such as "1h30m", "1h 30m", "2 days" or "1.5h". Return None if it is invalid."""
     plain = " ".join(text[: _LONGEST_TEXT + 1].lower().split())
     parts = _PART.findall(plain)
     if len(text) > _LONGEST_TEXT or not parts or _PART.sub("", plain) or any(unit not in _UNITS for _, unit in parts):
@@ -42,9 +42,9 @@ def read_duration(text: str) -> timedelta | None:
 
 
 def duration_text(duration: timedelta, units: str = "d h m s") -> str:
-    """Returns the form of the custom resources, such as 1d12h. What is less than the last unit is dropped."""
-    left, parts = int(duration.total_seconds()), []
+    """Format a duration for a custom resource, such as 1d12h. Drop any remainder below the last of `units`."""
+    remaining, parts = int(duration.total_seconds()), []
     for unit in units.split():
-        count, left = divmod(left, SECONDS[unit])
+        count, remaining = divmod(remaining, SECONDS[unit])
         parts += [f"{count}{unit}"] * bool(count)
     return "".join(parts)

@@ -4,12 +4,12 @@ The modules that call an SDK (openstack/, stores/, kube/) translate each of its 
 
 CinderbankError
 ├─ Retryable             may succeed unchanged: retried with back-off
-│  ├─ Unavailable        no connection, no answer, 408, 429, 5xx
-│  ├─ Conflict           409, 412, 400 "status must be": look again, then decide
+│  ├─ Unavailable        no connection, no response, 408, 429, 5xx
+│  ├─ Conflict           409, 412, 400 "status must be": read again, then decide
 │  ├─ OverQuota          413 of Cinder or Glance: long back-off, shown to the user
 │  ├─ StoreFull          the bank's object store is full; reads and deletes still work
 │  ├─ AuthRefused        401, also with a new token
-│  └─ OutcomeUnknown     a create got no answer, or a 5xx (except 501 and 503): it may have taken effect
+│  └─ OutcomeUnknown     a create got no response, or a 5xx (except 501 and 503): it may have taken effect
 ├─ Permanent             a retry does not help: someone has to change something
 │  ├─ InvalidSpec        a wrong field of the custom resource, a Secret or a setting
 │  ├─ SourceGone         the volume, image, snapshot or backup does not exist (any more)
@@ -71,7 +71,7 @@ class OverQuota(Retryable):
 
 
 class StoreFull(Retryable):
-    """The bank's object store has no room left: a quota, a limit or its disks. Reading and deleting still work, and
+    """The bank's object store has reached a quota, a limit or its capacity. Reading and deleting still work, and
     deleting frees space. A caller whose write is optional continues without it."""
 
     default_reason = "BankFull"
@@ -121,7 +121,7 @@ class BrokenInvariant(CinderbankError):
 
 @contextmanager
 def naming(where: str) -> Iterator[None]:
-    """Begin the messages of errors with `where`, such as the Secret whose password was refused."""
+    """Prefix the message of a CinderbankError from the block with its source, such as the Secret that was refused."""
     try:
         yield
     except CinderbankError as error:
@@ -139,10 +139,10 @@ CORRECTED_BY_PEOPLE = frozenset(
 
 
 def needs_human(reason: str, *, retryable: bool) -> bool:
-    """True if the condition Stalled shows this error, so that Flux and Argo CD do not wait for a timeout."""
+    """Return whether this error sets the condition Stalled, so that Flux and Argo CD do not wait for a timeout."""
     return not retryable or reason in CORRECTED_BY_PEOPLE or reason == BrokenInvariant.default_reason
 
 
 def format_names(names: Collection[str], between: str = ", ", most: int = 10) -> str:
-    """Joins the first names, and counts the others."""
+    """Join the first names, and append "and N more" for the rest."""
     return between.join([*names][:most]) + (f" and {len(names) - most} more" if len(names) > most else "")

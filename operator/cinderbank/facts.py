@@ -24,7 +24,7 @@ GIB = 1 << 30
 
 
 def size_gib(size_bytes: int) -> int:
-    """Bytes as whole GiB, rounded up."""
+    """Convert bytes to GiB, rounding up."""
     return -(-size_bytes // GIB)
 
 
@@ -39,11 +39,10 @@ class VolumeEncryption:
     key_size_bits: int
     control_location: str = "front-end"
     key_id: str = ""
-    """Id of the secret that holds the key, in the key manager of the volume's own site. Another site does not know
-    it."""
+    """ID of the secret with the key. It is valid only in the key manager of the volume's own site."""
 
     def __str__(self) -> str:
-        """What must be equal for two volumes to be encrypted in the same way. Backups store this text."""
+        """Return a text that is equal for volumes that are encrypted in the same way. Backups store this text."""
         return f"{self.provider}, {self.cipher}, {self.key_size_bits} bits"
 
 
@@ -70,7 +69,7 @@ class VolumeFacts:
     """The servers that it is attached to."""
     attachment_ids: tuple[str, ...] = field(default=(), compare=False, kw_only=True)
     updated_at: str = field(default="", compare=False, kw_only=True)
-    """Verbatim. It changes with the status, so with each attachment."""
+    """Cinder's timestamp, verbatim. It changes with the volume's status, and therefore with each attachment."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,7 +86,7 @@ class VolumeTypeFacts:
 
 @dataclass(frozen=True, slots=True)
 class QuotaLeft:
-    """How much volume quota the project has left. None means unlimited or unknown."""
+    """The project's remaining volume quota. None means unlimited or unknown."""
 
     volumes: int | None
     gib: int | None
@@ -95,11 +94,11 @@ class QuotaLeft:
     per_volume_gib: int | None = None
     """The largest volume that may be created."""
     of_types: Mapping[str, int] = field(default_factory=dict, hash=False)
-    """The limited quotas of volume types, by Cinder's names such as gigabytes_ssd."""
+    """The remaining quotas of volume types that have a limit, by Cinder's names such as gigabytes_ssd."""
     type_names: Mapping[str, str] = field(default_factory=dict, compare=False)
-    """The names of volume types by their ids, and that of the default type by the empty text."""
+    """The names of volume types by ID. The key "" has the default type."""
     snapshots_take_gib: bool | None = field(default=True, compare=False)
-    """False in a cloud with no_snapshot_gb_quota. None if that has not shown yet."""
+    """Whether snapshots count against `gib`: False with Cinder's no_snapshot_gb_quota, None if not known yet."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -150,14 +149,14 @@ class ServerFacts:
 
 @dataclass(frozen=True, slots=True)
 class Attachment:
-    """How a server has a volume."""
+    """The attachment of a volume to a Nova server."""
 
     server_name: str
     device: str
-    """Empty if Nova does not say. Then it is not known whether it is the boot disk."""
+    """The device name. Empty if Nova does not report it, in which case `is_boot` is unreliable."""
     is_boot: bool
     whole_server: str | None = None
-    """If the server has no other volume: the JSON text of its backup.server_metadata.Server."""
+    """The `backup.server_metadata.Server` as JSON, if this is the server's only volume."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -184,15 +183,15 @@ class Device:
 
 @dataclass(frozen=True, slots=True)
 class DeviceFacts:
-    """The claim and the PersistentVolume of a `Device`, as far as they exist."""
+    """The state of the PVC and the PersistentVolume of a `Device`. One of them may be missing."""
 
     name: str
     uids: Mapping[str, str]
-    """By kind, in lower case."""
+    """The UIDs of the objects, by their kind in lower case."""
     volume_id: VolumeId
     is_bound: bool
     is_broken: bool
-    """True if they can never be used: one is missing, or is being deleted."""
+    """True if the device can never be used, because one of the two objects is missing or being deleted."""
     is_deleted: bool
     """True if all that exist are being deleted."""
 
@@ -221,14 +220,13 @@ NOT_ENCRYPTED = "ManifestNotEncrypted"
 
 @dataclass(frozen=True, slots=True)
 class BankFacts:
-    """What a bank holds of one backup, from the four objects that decide its state."""
+    """The state of one backup in a bank: whether its intent, manifest, commit record (`sealed`) and tombstone exist."""
 
     intent: bool = False
     manifest: bool = False
-    """For a sealed backup: true if the manifest that the seal names is there."""
+    """For a committed backup, only the manifest that the commit record names counts."""
     sealed: bool = False
     has_tombstone: bool = False
-    """True if the backup has a tombstone: it was deleted."""
     manifest_digest: str | None = None
     """`sha256:<hex>` of the manifest object, if there is one."""
     size_bytes: int | None = None
@@ -238,16 +236,14 @@ class BankFacts:
     base_id: BackupId | None = None
     """The earlier backup whose chunks it shares, if any."""
     content_format: str | None = None
-    """The disk image format that the volume's own bytes look like. Known only until the backup is sealed."""
+    """The disk image format that the volume's own bytes look like. Known only until the backup is committed."""
     not_ours: str = ""
-    """Why this operator cannot have written the manifest. Empty if it may have. If set, no figures of the manifest are
-    given."""
+    """Why this operator cannot have written the manifest, or empty. If set, the manifest's figures are omitted."""
     not_ours_reason: str = NOT_ENCRYPTED
     unreadable: CinderbankError | None = None
-    """Why it cannot be determined whether this operator wrote a sealed backup: a key is missing, or its format is
-    newer."""
+    """Why it is unknown whether this operator wrote a committed backup: a key is missing, or the format is newer."""
     locked_until: datetime | None = None
-    """What the seal claims for all objects of the backup."""
+    """When the Object Lock of all objects of the backup expires, according to its commit record."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -277,9 +273,9 @@ class Loss:
     message: str
 
     @classmethod
-    def of_damage(cls, backup_id: str, why: str = "a check or a restore drill found it damaged") -> Loss:
+    def of_damage(cls, backup_id: str, cause: str = "a check or a restore drill found it damaged") -> Loss:
         command = f"cinderbank bank check {backup_id} --level full"
-        return cls("BackupDamaged", f"backup {backup_id}: {why}. Make a new backup; `{command}` shows what is lost")
+        return cls("BackupDamaged", f"backup {backup_id}: {cause}. Make a new backup; `{command}` shows what is lost")
 
 
 BANK_GONE = "BankGone"
@@ -298,8 +294,7 @@ class StoreCapabilities:
 
     @property
     def fit(self) -> bool:
-        """True if the store can safely hold a bank: every acknowledged change is visible. Conditional PUTs are
-        optional."""
+        """Whether the store can safely hold a bank: acknowledged changes are visible. Conditional PUT is optional."""
         return self.read_after_write and self.list_after_write and self.delete_visible
 
 
@@ -309,8 +304,8 @@ class BackupCount:
 
     backups: int = 0
     stored_bytes: int | None = None
-    """Bytes that these backups stored themselves, according to their seals. None until every seal was read. It does not
-    include the chunks of deleted backups that later ones still use."""
+    """Bytes that these backups added, according to their commit records, or None until all of those are read. Chunks of
+    deleted backups that later ones still use are not included."""
     newest: BackupId | None = None
     newest_snapshot_at: datetime | None = None
     """None also when the manifest cannot be read: its key is missing, or it is damaged."""
@@ -344,14 +339,13 @@ class JobRunning(Generic[Progress]):
     progress: Progress | None
     """None until the job reports some."""
     moved_at: datetime | None = None
-    """For a transfer: when `bytes_processed` last grew, or the start time if it has not grown yet. None for other
-    jobs."""
+    """When a transfer's `bytes_processed` last grew, or else its start time. None for other jobs."""
     waiting: str = ""
     """For a Kubernetes Job: what its Pod waits for. Empty once it has started."""
     is_starting: bool = False
-    """True if `waiting` is only what every Pod goes through, and no problem is known."""
+    """True if `waiting` describes the normal startup of a Pod, and no problem is known."""
     is_suspended: bool = False
-    """True if a queue of the cluster, or a person, holds the Job back."""
+    """True if a queueing system or a user has suspended the Job."""
 
     @property
     def obstacle(self) -> str:
@@ -425,8 +419,7 @@ class Condition:
 
 @dataclass(frozen=True, slots=True)
 class BackupSelector:
-    """Criteria that find a backup. All that are set must match; at least one of volume_id, volume_name, backup_name and
-    tags is set."""
+    """Criteria that must all match. At least one of `volume_id`, `volume_name`, `backup_name` and `tags` is set."""
 
     volume_id: VolumeId | None = None
     volume_name: str | None = None
@@ -439,19 +432,17 @@ class BackupSelector:
     require_verified: bool = False
     """Only select a backup whose index is valid and whose chunks all exist, checked at that moment."""
     with_history: bool = field(default=False, kw_only=True)
-    """Also read `Chosen.history`."""
+    """Also read `SelectedBackup.history`."""
 
 
 @dataclass(frozen=True, slots=True)
 class Named:
-    """The backup that spec.source names. An id alone may be ambiguous, because each site writes its own part of a
-    bank."""
+    """The backup that spec.source names. An ID alone may be ambiguous, as each site writes its own part of a bank."""
 
     backup_id: BackupId
     """Empty until a selector has found the backup."""
     bank_name: str
     site: str | None = None
-    """None if unknown."""
     volume_id: VolumeId | None = None
 
 
@@ -470,7 +461,7 @@ MAX_LISTED_MEMBERS = 1024
 
 @dataclass(frozen=True, slots=True)
 class RunBackup:
-    """A usable backup and the state of its run. The model of this name in api/volume_restore.py describes the fields."""
+    """A usable backup and the state of its run. `RunBackupStatus` in api/volume_restore.py describes the fields."""
 
     site: str
     backup_id: str
@@ -501,7 +492,7 @@ class Chosen:
     message: str
     """What was searched, for the user."""
     warnings: tuple[Warned, ...] = ()
-    """Newer backups that were passed over, and other volumes that the user may have meant."""
+    """Newer backups that were skipped, and other volumes that the user may have meant."""
     history: tuple[RunBackup, ...] | None = field(default=None, kw_only=True)
 
 
@@ -518,7 +509,7 @@ Selection = Chosen | NoneChosen
 
 @dataclass(frozen=True, slots=True)
 class Resolved:
-    """The backup that spec.source turned out to name. It is determined once and then kept."""
+    """The backup that spec.source was resolved to. It is determined once and then kept."""
 
     backup_id: BackupId
     bank_name: str
@@ -532,7 +523,7 @@ class Resolved:
 
 
 class PointKey(NamedTuple):
-    """What identifies one backup in a bank: the parts of its seal's key."""
+    """Identifies one backup in a bank, by the parts of its commit record's key."""
 
     site: str
     backup_id: BackupId
@@ -543,4 +534,4 @@ CONVERTED = frozenset({"qcow2", "vdi"})
 """Disk formats of images that Cinder creates with qemu-img."""
 
 ENCRYPTION_TAG = "cinderbank.io/volume-encryption"
-"""On a backup in the bank that has the plain text of an encrypted volume: how Cinder encrypted it."""
+"""Tag of a backup that holds the plaintext of an encrypted volume. Its value describes Cinder's encryption."""

@@ -18,7 +18,7 @@ _TYPED_IN_GO = re.compile(
 
 class _Dumper(yaml.SafeDumper):
     def ignore_aliases(self, data: Any) -> bool:
-        """Repeats equal parts instead of writing anchors, as Kubernetes tools do."""
+        """Repeat equal parts instead of writing anchors, as Kubernetes tools do."""
         return True
 
 
@@ -31,5 +31,5 @@ _Dumper.add_representer(str, _represent_text)
 
 
 def dump(*documents: object, width: int = 80, allow_unicode: bool = False) -> str:
-    """Keeps the order of keys. Without `allow_unicode` the result is ASCII."""
+    """Return the documents as YAML, with their keys in the given order. Without `allow_unicode` it is ASCII."""
     return yaml.dump_all(documents, Dumper=_Dumper, sort_keys=False, width=width, allow_unicode=allow_unicode)

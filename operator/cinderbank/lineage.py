@@ -1,6 +1,6 @@
-"""What a backup is of: its claim, and the line of volumes that restores have made from each other.
+"""The tags and metadata that record a backup's PVC, run, owner and lineage (volumes restored from one another).
 
-A restore marks its volume with Cinder metadata. Every backup of that volume stores the metadata, so the line can be
+A restore marks its volume with Cinder metadata. Every backup of that volume stores the metadata, so the lineage can be
 followed in a bank alone, at any site.
 """
 
@@ -16,11 +16,11 @@ RESTORE_UID = "cinderbank.io/restore-uid"
 RESTORED_FROM = "cinderbank.io/restored-from"
 """Volume metadata: the id of the volume whose backup was restored."""
 ORIGIN = "cinderbank.io/origin"
-"""Volume metadata: the id of the first volume of the line."""
+"""Volume metadata: the id of the first volume of the lineage."""
 RESTORED_AT = "cinderbank.io/restored-at"
 """Volume metadata: when the volume was created, as in 2026-01-31T02:00:00Z."""
 CREATED_EMPTY = "cinderbank.io/created-empty"
-"""Volume metadata, in place of all these: the uid of a VolumeRestore that found no backup of its claim."""
+"""Volume metadata, instead of the keys above: the UID of a VolumeRestore that found no backup of its PVC."""
 MARKS = (RESTORE_UID, RESTORED_FROM, ORIGIN, RESTORED_AT)
 RESTORED_BACKUP = "cinderbank.io/restored-backup"
 """Annotation of a PersistentVolume: site, ID and snapshot time of its backup, separated by spaces."""
@@ -28,9 +28,9 @@ RESTORED_BACKUP = "cinderbank.io/restored-backup"
 CLAIM_NAMESPACE_TAG = "cinderbank.io/pvc-namespace"
 CLAIM_NAME_TAG = "cinderbank.io/pvc-name"
 UNBOUND_TAG = "cinderbank.io/pvc-unbound"
-"""Tag of a backup: the claim that the volume's metadata names did not have the volume any more."""
+"""Tag of a backup: the PVC that the volume's metadata names did not have the volume any more."""
 CLAIM_METADATA_TAG = "cinderbank.io/pvc-metadata-"
-"""Prefix of the tags with the claim's labels and annotations. They are long, and not meant for lists."""
+"""Prefix of the tags with the PVC's labels and annotations. They are long, and not meant for lists."""
 
 SET_TAG = "cinderbank.io/set"
 TOGETHER_TAG = "cinderbank.io/together"
@@ -39,14 +39,14 @@ GROUP_TAG = "cinderbank.io/group"
 BATCH_TAG = "cinderbank.io/batch"
 """Tag of a backup: the same for all volumes of one `cinderbank backup`."""
 _OF_POLICY = re.compile("(.+)-[0-9a-f]{8}-[0-9a-f]{4}-([0-9]{14})")
-"""The name that a policy gives to a backup or a set: its own, the start of a volume's id, and the time of the run."""
+"""Matches the name of a policy's backup or set: the policy's name, the start of a volume ID, and the run's time."""
 
-# Tags that tell which VolumeBackup made a backup, so that a rebuilt cluster finds it again.
+# Tags that record which VolumeBackup made a backup, so that a rebuilt cluster finds it again.
 OBJECT_TAG = "cinderbank.io/object"
-"""namespace/name"""
+"""NAMESPACE/NAME of the VolumeBackup."""
 NAMESPACE_UID_TAG = "cinderbank.io/namespace-uid"
 RUN_TAG = "cinderbank.io/run"
-"""Only if a policy created the object: its run; for a repeat the value of the label cinderbank.io/repeat."""
+"""The run of the policy that created the object, if any. For a repeat, the label cinderbank.io/repeat."""
 SET_SIZE_TAG = "cinderbank.io/set-size"
 SET_LEADER_TAG = "cinderbank.io/set-leader"
 """The backup ID of the leader of a set that no policy made. It distinguishes sets that were given the same name."""
@@ -55,7 +55,7 @@ RUN_SIZE_TAG = "cinderbank.io/run-size"
 RUN_NUMBER_TAG = "cinderbank.io/run-number"
 """Counts the runs of a policy, so that their distance is known after retention has deleted those in between."""
 RUN_TAGS = (RUN_SIZE_TAG, RUN_NUMBER_TAG)
-"""They come from the annotations of the same names on the VolumeBackup."""
+"""The tags that are copied from the VolumeBackup's annotations of the same names."""
 PROJECT_TAG = "cinderbank.io/project"
 """Only on a backup that was made without Kubernetes: the id of its OpenStack project."""
 IMPORTER_TAG = "cinderbank.io/imported-by"
@@ -68,7 +68,7 @@ ADOPT_ANNOTATION = "cinderbank.io/adopt"
 """On a VolumeBackup that is about to be deleted: it may delete a backup whose owner is gone. The value is the uid of the
 object, so neither a copy of it nor a manifest in Git can have it."""
 
-# Tags of the backup of an attached volume that was not ordered as a part of its server.
+# Tags of the backup of an attached volume that was selected on its own, not through its server.
 SERVER_ID_TAG = "cinderbank.io/server-id"
 SERVER_NAME_TAG = "cinderbank.io/server-name"
 SERVER_DEVICE_TAG = "cinderbank.io/server-device"
@@ -81,7 +81,7 @@ CSI_PERSISTENT_VOLUME = "csi.storage.k8s.io/pv/name"
 
 
 class BackupOrigin(NamedTuple):
-    """Who has made a backup, as far as it records that."""
+    """The namespace or OpenStack project that created a backup. Fields that its tags do not record are empty."""
 
     namespace: str = ""
     namespace_uid: str = ""
@@ -94,16 +94,16 @@ def maker_of(tags: Mapping[str, str]) -> BackupOrigin:
 
 
 def owner_of(tags: Mapping[str, str]) -> str:
-    """NAME=VALUE of the tag that tells two clusters or projects with one site name apart. Empty if there is none, or if
-    the backup is of a claim of another namespace."""
-    maker = maker_of(tags)
-    if maker.namespace_uid and maker.namespace in ("", tags.get(CLAIM_NAMESPACE_TAG, maker.namespace)):
-        return sys.intern(f"{NAMESPACE_UID_TAG}={maker.namespace_uid}")
-    return maker.project and sys.intern(f"{PROJECT_TAG}={maker.project}")
+    """Return NAME=VALUE of the tag that distinguishes two clusters or projects that share a site name. The namespace
+    UID does not count if the backup's PVC is in another namespace. Return "" if there is no such tag."""
+    creator = maker_of(tags)
+    if creator.namespace_uid and creator.namespace in ("", tags.get(CLAIM_NAMESPACE_TAG, creator.namespace)):
+        return sys.intern(f"{NAMESPACE_UID_TAG}={creator.namespace_uid}")
+    return creator.project and sys.intern(f"{PROJECT_TAG}={creator.project}")
 
 
 def claim_of(tags: Mapping[str, str], volume_metadata: Mapping[str, str]) -> tuple[str, str] | None:
-    """Namespace and name of the claim that a backup is of. None if it is of none."""
+    """Return the namespace and name of the backed-up PVC, from the tags or the CSI driver's metadata, or None."""
     namespace, name = tags.get(CLAIM_NAMESPACE_TAG), tags.get(CLAIM_NAME_TAG)
     if not name and UNBOUND_TAG not in tags:
         namespace, name = volume_metadata.get(CSI_CLAIM_NAMESPACE), volume_metadata.get(CSI_CLAIM_NAME)
@@ -111,35 +111,35 @@ def claim_of(tags: Mapping[str, str], volume_metadata: Mapping[str, str]) -> tup
 
 
 def run_of(tags: Mapping[str, str], backup_name: str) -> str | None:
-    """What the backups of one run have in common, at one site: POLICY/TIME, set/NAME or batch/ID. None for a backup that
-    was made alone. The repeat of a failed backup is a run of its own, as its snapshot is later."""
-    in_set = tags.get(SET_TAG, "")
-    if found := _OF_POLICY.fullmatch(in_set or backup_name):
+    """Return the ID that the backups of one run share at a site: POLICY/TIME, set/NAME or batch/ID. Return None for a
+    backup that was made alone. The repeat of a failed backup is a separate run, as its snapshot is later."""
+    set_name = tags.get(SET_TAG, "")
+    if found := _OF_POLICY.fullmatch(set_name or backup_name):
         return f"{found[1][:63]}/{found[2]}"
-    if in_set:
-        return f"set/{in_set[:63]}"
+    if set_name:
+        return f"set/{set_name[:63]}"
     return f"batch/{tags[BATCH_TAG][:63]}" if tags.get(BATCH_TAG) else None
 
 
 def read_count(tags: Mapping[str, str], name: str) -> int:
-    """Returns 0 if the tag is missing or is not a number."""
+    """Return the tag `name` as a number, or 0 if it is missing or invalid."""
     text = tags.get(name, "")
     return int(text) if text.isdecimal() and len(text) < 10 else 0
 
 
 def run_tags(tags: Mapping[str, str]) -> dict[str, str]:
-    """Returns the valid RUN_TAGS among these tags or annotations."""
+    """Return the valid RUN_TAGS among these tags or annotations."""
     return {name: str(count) for name in RUN_TAGS if (count := read_count(tags, name))}
 
 
 def origin_of(volume_id: str, volume_metadata: Mapping[str, str]) -> str:
-    """The id of the first volume of this volume's line. Its own, if no restore made it."""
+    """Return the ID of the first volume in this volume's lineage, which is its own ID if no restore created it."""
     origin = volume_metadata.get(ORIGIN, "")
     return origin if re.fullmatch("[A-Za-z0-9._-]{1,64}", origin) else volume_id
 
 
 def marks_of_restored(volume_id: str, volume_metadata: Mapping[str, str], now: datetime) -> dict[str, str]:
-    """The metadata of a volume that is restored from a backup of this one."""
+    """Return the lineage metadata for a new volume that is restored from a backup of the given volume."""
     return {
         RESTORED_FROM: volume_id,
         ORIGIN: origin_of(volume_id, volume_metadata),

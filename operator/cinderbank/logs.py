@@ -57,7 +57,7 @@ _PEM = re.compile(r"-----BEGIN [A-Z ]*PRIVATE KEY-----.*?(?:-----END [A-Z ]*PRIV
 
 
 def redact(text: str) -> str:
-    """Returns `text` with everything that looks like a secret replaced by ***."""
+    """Return `text` with everything that looks like a secret replaced by ***."""
     text = _PEM.sub(REDACTED, text)
     for pattern in _PATTERNS:
         text = pattern.sub(rf"\g<1>{REDACTED}", text)
@@ -66,7 +66,7 @@ def redact(text: str) -> str:
 
 @contextmanager
 def logging_about(**fields: str) -> Iterator[None]:
-    """Adds these fields to every line that is logged inside, by any library."""
+    """Add these fields to every line that any library logs inside the block."""
     token = _context.set({**_context.get(), **fields})
     try:
         yield
@@ -76,11 +76,11 @@ def logging_about(**fields: str) -> Iterator[None]:
 
 class _Formatter(logging.Formatter):
     def _fields(self, record: logging.LogRecord) -> dict[str, str]:
-        found = {key: str(value) for key, value in _context.get().items() if value}
+        fields = {key: str(value) for key, value in _context.get().items() if value}
         extra = getattr(record, "fields", None)
         if isinstance(extra, Mapping):
-            found.update({str(key): str(value) for key, value in extra.items()})
-        return found
+            fields.update({str(key): str(value) for key, value in extra.items()})
+        return fields
 
     def _message(self, record: logging.LogRecord) -> str:
         message = record.getMessage()
@@ -108,14 +108,14 @@ class JsonFormatter(_Formatter):
 
 
 class TextFormatter(_Formatter):
-    """Lines for people. Continuation lines, such as those of a traceback, are indented: text from a bank or a cloud
+    """Human-readable lines. Continuation lines, such as those of a traceback, are indented: text from a bank or a cloud
     must not look like a log line of ours, nor control the terminal."""
 
     def format(self, record: logging.LogRecord) -> str:
-        about = " ".join(f"{key}={redact(value)}" for key, value in self._fields(record).items())
+        context = " ".join(f"{key}={redact(value)}" for key, value in self._fields(record).items())
         message = "\n    ".join(map(_printable, self._message(record).split("\n")))
         line = f"{self._time(record)} {record.levelname:7} {message}"
-        return f"{line}  [{_printable(about)}]" if about else line
+        return f"{line}  [{_printable(context)}]" if context else line
 
 
 def _printable(text: str) -> str:
@@ -123,11 +123,11 @@ def _printable(text: str) -> str:
 
 
 def configure_logs(*, as_json: bool, level: str) -> None:
-    """Configures the root logger, and a higher level for verbose libraries."""
+    """Configure the root logger, and raise the level of verbose libraries."""
     handler = logging.StreamHandler(sys.stderr)
     handler.setFormatter(JsonFormatter() if as_json else TextFormatter())
     root = logging.getLogger()
     root.handlers[:] = [handler]
     root.setLevel(level.upper())
-    for name, least in MIN_LEVELS.items():
-        logging.getLogger(name).setLevel(max(least, root.level))
+    for name, min_level in MIN_LEVELS.items():
+        logging.getLogger(name).setLevel(max(min_level, root.level))

@@ -31,8 +31,7 @@ DURATION_BUCKETS_SECONDS = (
 TICK_BUCKETS_SECONDS = (0.01, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60)
 
 MOST_REASONS = 100
-"""Maximum number of different reasons. Most come from our code and are few; a cloud that returns new ones all the time
-must not fill Prometheus."""
+"""Limits the label's cardinality. Our own reasons are few, but a cloud could keep returning new ones."""
 
 ALL_OTHERS = "Other"
 
@@ -109,7 +108,7 @@ class Metrics(Collector):
         GCCollector(registry=self.registry)
         self._reasons: set[str] = set()
         self._lock = threading.Lock()
-        self.labels: dict[str, Sequence[str]] = {name: of for name, (of, _) in GAUGES.items()}
+        self.labels: dict[str, Sequence[str]] = {name: labels for name, (labels, _) in GAUGES.items()}
         """Labels of every metric, by its name without prefix."""
         self.leader = self._gauge(
             "leader", "1 if this replica is the leader, or 0 on a standby replica, which omits most other metrics."
@@ -136,13 +135,13 @@ class Metrics(Collector):
             "missed_changes", "Backups that found changed data which Ceph had reported as unchanged."
         )
         self.durations = {
-            f"Volume{what.capitalize()}": self._histogram(
-                f"{what}_duration_seconds",
-                f"Seconds from start to end of a {what}, by result (Completed, Failed, Canceled).",
+            f"Volume{operation.capitalize()}": self._histogram(
+                f"{operation}_duration_seconds",
+                f"Seconds from start to end of a {operation}, by result (Completed, Failed, Canceled).",
                 "result",
                 DURATION_BUCKETS_SECONDS,
             )
-            for what in ("backup", "restore")
+            for operation in ("backup", "restore")
         }
         self._errors = self._counter(
             "errors", "Errors of custom resources by reason. A repeated error counts each time.", "reason"
@@ -185,6 +184,7 @@ class Metrics(Collector):
         return Histogram(f"cinderbank_{name}", text, (label,), registry=self.registry, buckets=buckets)
 
     def error(self, reason: str) -> None:
+        """Count an error. After `MAX_ERROR_REASONS` distinct reasons, count new ones as `OTHER_REASON`."""
         with self._lock:
             if reason not in self._reasons and len(self._reasons) >= MOST_REASONS:
                 reason = ALL_OTHERS
@@ -192,36 +192,36 @@ class Metrics(Collector):
         self._errors.labels(reason).inc()
 
     def count_at_scrape(self, count: Callable[[], Gauges]) -> None:
-        """`count` returns the values of all GAUGES; it is called at each scrape."""
+        """Register `count`, which is called at each scrape and returns the values of all `GAUGES`."""
         self._count = count
         self.registry.register(self)
 
     def render(self) -> tuple[bytes, str]:
-        """Returns the page for Prometheus and its content type."""
+        """Return the page for Prometheus and its content type."""
         return generate_latest(self.registry), CONTENT_TYPE_LATEST
 
     def collect(self) -> Iterator[Metric]:
-        counted = self._count()
+        gauges = self._count()
         for name, (labels, text) in GAUGES.items():
-            values = counted.get(name, {})
+            values = gauges.get(name, {})
             if name in ONLY_GROWING:
                 yield _filled(CounterMetricFamily(f"cinderbank_{name}", text, labels=labels), values)
-            meaning = f"Deprecated: use cinderbank_{name}_total." if name in ONLY_GROWING else text
-            yield _filled(GaugeMetricFamily(f"cinderbank_{name}", meaning, labels=labels), values)
+            help_text = f"Deprecated: use cinderbank_{name}_total." if name in ONLY_GROWING else text
+            yield _filled(GaugeMetricFamily(f"cinderbank_{name}", help_text, labels=labels), values)
         processed = {each.labels["direction"]: each.value for found in self.bytes.collect() for each in found.samples}
-        meaning = "Deprecated: use cinderbank_processed_bytes_total."
-        yield _filled(CounterMetricFamily("cinderbank_bytes", meaning, labels=self.labels["bytes"]), processed)
+        help_text = "Deprecated: use cinderbank_processed_bytes_total."
+        yield _filled(CounterMetricFamily("cinderbank_bytes", help_text, labels=self.labels["bytes"]), processed)
 
 
 def _filled(family: CounterMetricFamily | GaugeMetricFamily, values: Mapping[Any, float | None]) -> Metric:
-    for of, value in sorted(values.items()):
+    for labels, value in sorted(values.items()):
         if value is not None:
-            family.add_metric(of if isinstance(of, tuple) else (of,), value)
+            family.add_metric(labels if isinstance(labels, tuple) else (labels,), value)
     return family
 
 
 def metrics_reference() -> str:
-    """The content of docs/reference/metrics.md, which `make crds` writes."""
+    """Return the content of docs/reference/metrics.md, which `make crds` writes."""
     metrics = Metrics()
     metrics.count_at_scrape(dict)
     rows = []

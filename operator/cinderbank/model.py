@@ -1,7 +1,7 @@
 """The base of all custom resource models: field names, validation rules and common field types.
 
 Reading is lenient: unknown fields are dropped, because an older operator may meet a newer CRD. Writing is exact
-(`dump`). Python says `size_gib` where Kubernetes says `sizeGiB`. If a model has the field names of a dataclass,
+(`dump`). The field `size_gib` is `sizeGiB` in Kubernetes. If a model has the field names of a dataclass,
 `model_validate` creates the model from the dataclass, and `to` converts it back.
 """
 
@@ -44,7 +44,7 @@ _ACRONYMS = {"id": "ID", "ids": "IDs", "gib": "GiB", "mib": "MiB", "arn": "ARN"}
 
 
 def camel_case(field: str) -> str:
-    """`volume_id` -> `volumeID`. As in Kubernetes, acronyms are in capitals, except at the start."""
+    """Convert `volume_id` to `volumeID`. As in Kubernetes, acronyms are in capitals, except at the start."""
     first, *rest = field.split("_")
     return first + "".join(_ACRONYMS.get(word, word.capitalize()) for word in rest)
 
@@ -74,20 +74,18 @@ class ApiModel(BaseModel):
 
     @classmethod
     def read(cls, raw: object, where: str) -> Self:
-        """Validate what an API server or a file returned.
-
-        Raises InvalidSpec, which names the first invalid field below `where`, its value and the reason.
-        """
+        """Validate JSON from an API server or a file, and return the model. Raise InvalidSpec with the path of the
+        first invalid field, prefixed by `where`, its value and the reason."""
         try:
             return cls.model_validate({} if raw is None else raw)
-        except ValidationError as wrong:
-            fault = wrong.errors(include_url=False)[0]
+        except ValidationError as error:
+            fault = error.errors(include_url=False)[0]
             path = ".".join([where, *map(str, fault["loc"])])
             value = "" if fault["type"] == "missing" else f" is {shown(fault['input'])}"
-            raise InvalidSpec(f"{path}{value}: {fault['msg']}") from wrong
+            raise InvalidSpec(f"{path}{value}: {fault['msg']}") from error
 
     def dump(self) -> dict[str, Any]:
-        """The JSON that Kubernetes expects: camelCase names and no nulls."""
+        """Return the JSON that Kubernetes expects: camelCase names and no nulls."""
         return self.model_dump(mode="json", by_alias=True, exclude_none=True)
 
     def to(self, kind: type[T]) -> T:
@@ -97,17 +95,17 @@ class ApiModel(BaseModel):
 
 
 adapter: Callable[[Any], TypeAdapter[Any]] = cache(TypeAdapter)
-"""Converts a dict to a dataclass."""
+"""Returns the cached pydantic adapter of a type, which converts a dict to a dataclass."""
 
 
 def shown(value: object, limit: int = 80) -> str:
-    """A value for an error message: quoted, and cut to `limit`."""
+    """Return the `repr` of a value for an error message, truncated to `limit` characters."""
     text = repr(value)
     return text if len(text) <= limit else text[: limit - 3] + "..."
 
 
 def clipped(text: str, limit: int) -> str:
-    """`text`, cut to `limit`. A status with one text that is too long would be refused as a whole."""
+    """Truncate `text` to `limit` characters. The API server would refuse a status with a text that is too long."""
     return text if len(text) <= limit else text[: limit - 1] + "…"
 
 
@@ -115,7 +113,7 @@ def clipped(text: str, limit: int) -> str:
 
 
 def rule(cel: str, message: str, *, field: str | None = None) -> dict[str, str]:
-    """One CEL validation. `message` is shown to the user, `field` is the field that it refers to."""
+    """Return a CEL validation rule. `message` is shown to the user, and `field` is the field that it refers to."""
     found = {"rule": cel, "message": message}
     if field is not None:
         found["fieldPath"] = f".{field}"
@@ -123,7 +121,7 @@ def rule(cel: str, message: str, *, field: str | None = None) -> dict[str, str]:
 
 
 def immutable(field: str, way_out: str, *, required: bool = False) -> dict[str, str]:
-    """`field` cannot be set, changed or removed after the object was created."""
+    """Return a CEL rule that forbids setting, changing or removing `field`. `way_out` is the advice in its message."""
     same = f"self.{field} == oldSelf.{field}"
     if not required:
         same = f"has(self.{field}) == has(oldSelf.{field}) && (!has(self.{field}) || {same})"
@@ -138,7 +136,7 @@ def exactly_one(*fields: str) -> dict[str, str]:
 
 
 def one_way(field: str, message: str) -> dict[str, str]:
-    """A switch that can be turned on, but not off again."""
+    """Return a CEL rule that keeps the boolean `field` true once it is true."""
     return rule(
         f"!(has(oldSelf.{field}) && oldSelf.{field}) || (has(self.{field}) && self.{field})", message, field=field
     )
@@ -182,7 +180,7 @@ class Matching:
 
 @dataclass(frozen=True)
 class Cut:
-    """A text in a status that is cut to `limit`. One long text from a cloud would get the whole status refused."""
+    """Truncates a status field to `limit` characters, so that a long text from a cloud cannot invalidate the status."""
 
     limit: int
 
@@ -201,7 +199,7 @@ Text = Annotated[str, Cut(32768)]
 
 
 def kubernetes_time(at: datetime) -> str:
-    """RFC 3339 in UTC with Z, with microseconds only if there are any."""
+    """Format a time as RFC 3339 in UTC with Z, with microseconds only if there are any."""
     return at.astimezone(UTC).isoformat().replace("+00:00", "Z")
 
 
@@ -210,8 +208,8 @@ Time = Annotated[AwareDatetime, PlainSerializer(kubernetes_time, return_type=str
 
 
 def seconds_left(until: datetime, now: datetime, longest: timedelta) -> float:
-    """Seconds from `now` until `until`, never negative. 0 also if they are more than `longest`: such a time was written
-    while the clock was wrong."""
+    """Return the seconds until `until`, or 0 if it has passed. Also return 0 if it is more than `longest` away, because
+    such a time was written while the clock was wrong."""
     return (until - now).total_seconds() if now < until <= now + longest else 0.0
 
 
@@ -220,7 +218,7 @@ UUID_FORM = "^[0-9a-fA-F]{8}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-
 
 
 def uuid_checks(message: str) -> tuple[object, ...]:
-    """The annotations of a field that takes a UUID, and reads it in lower case."""
+    """Return the annotations of a field that takes a UUID and converts it to lower case."""
     return Field(max_length=36), Matching(UUID_FORM, message), AfterValidator(str.lower)
 
 
@@ -264,7 +262,7 @@ _CEL_SECONDS = (
     " + 86400 * int('0' + self.find('[0-9]+d').replace('d', ''))"
     " + 604800 * int('0' + self.find('[0-9]+w').replace('w', ''))"
 )
-"""duration() knows neither days nor weeks."""
+"""A duration in seconds, as a CEL expression. CEL's duration() supports neither days nor weeks."""
 
 Duration = Annotated[
     str,
@@ -287,7 +285,7 @@ Duration = Annotated[
 
 
 def parse_duration(text: str, field: str) -> timedelta:
-    """`1h30m` -> 1:30:00. Raises InvalidSpec, which names `field` and the value."""
+    """Parse a duration of 1 second to 30 days, such as `1h30m`. Raise InvalidSpec, naming `field`, if invalid."""
     found = read_duration(text) if re.fullmatch(_SHAPE, text) else None
     if not found or found > _LONGEST:
         raise InvalidSpec(f"{field} is {shown(text)}: {_MESSAGE}")
@@ -334,7 +332,7 @@ class CASecretRef(ObjectRef):
     """Key of the Secret that contains the certificates (PEM)."""
 
 
-# --- the definition of a kind; `kube.kinds` generates its CRD --------------------------------------
+# --- the definition of a kind; `api.crds` generates its CRD --------------------------------------
 
 GROUP = "cinderbank.io"
 VERSION = "v1alpha1"
@@ -425,8 +423,7 @@ WAITING = [
         "lastTransitionTime": "1970-01-01T00:00:00Z",
     }
 ]
-"""Default of status.conditions. Without it kstatus would report Current for an object that the operator has not
-seen."""
+"""Default of status.conditions. Without it, kstatus reports Current before the operator has seen the object."""
 
 
 def condition_of(conditions: Iterable[Condition] | None, type_: str) -> Condition | None:
@@ -436,13 +433,11 @@ def condition_of(conditions: Iterable[Condition] | None, type_: str) -> Conditio
 def merge_conditions(
     found: Iterable[facts.Condition], previous: object, generation: int, now: datetime
 ) -> tuple[Condition, ...]:
-    """`found` with times. A condition whose status is the same as in `previous` keeps its lastTransitionTime.
-
-    `previous` is status.conditions as it was read. Invalid entries are ignored.
-    """
+    """Convert the conditions `found` to status.conditions. A condition whose status is unchanged keeps its
+    lastTransitionTime from `previous`, the stored JSON, in which invalid entries are ignored."""
     since: dict[tuple[str, str], datetime] = {}
     for raw in previous if isinstance(previous, list | tuple) else ():
-        with suppress(ValueError):  # pydantic's ValidationError is one
+        with suppress(ValueError):  # includes pydantic's ValidationError
             old = Condition.model_validate(raw)
             since[old.type, old.status] = old.last_transition_time
     return tuple(

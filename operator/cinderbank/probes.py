@@ -16,8 +16,8 @@ Check = Callable[[], list[str]]
 
 
 class ProbeServer:
-    """Serves /healthz, /readyz and /metrics until `close`, from a thread that neither the event loop nor a tick can
-    block. A check that raises an error counts as failed."""
+    """Serves /healthz, /readyz and /metrics until `close`, from a thread that neither the event loop nor a
+    reconciliation can block. A check that raises an error counts as failed."""
 
     def __init__(
         self, address: str, port: int, *, healthz: Check, readyz: Check, metrics: Callable[[], tuple[bytes, str]]
@@ -64,8 +64,8 @@ class ProbeServer:
 
 
 def _server(address: str, port: int, handler: type[BaseHTTPRequestHandler]) -> ThreadingHTTPServer:
-    """A server that listens on `address`: a host name, or an IPv4 or IPv6 address. `::` means every address of both
-    families, or of IPv4 alone if the kernel has no IPv6. Raises OSError."""
+    """Return a server that listens on `address`: a host name, or an IPv4 or IPv6 address. `::` means every address of
+    both families, or of IPv4 alone if the kernel has no IPv6. Raises OSError."""
     address = address.removeprefix("[").removesuffix("]")
     if address == "::" and not socket.has_dualstack_ipv6():
         address = "0.0.0.0"  # noqa: S104
@@ -84,11 +84,12 @@ def _server(address: str, port: int, handler: type[BaseHTTPRequestHandler]) -> T
 
 
 def _verdict(check: Check) -> tuple[int, bytes]:
+    """Run the check, and return the HTTP status and body: 200, or 503 with the problems."""
     try:
-        wrong = check()
+        problems = check()
     except Exception:
         log.exception("a probe's check failed")
-        wrong = ["the check itself failed; see the operator's log"]
-    if wrong:
-        return 503, ("\n".join(wrong) + "\n").encode()
+        problems = ["the check itself failed; see the operator's log"]
+    if problems:
+        return 503, ("\n".join(problems) + "\n").encode()
     return 200, b"ok\n"

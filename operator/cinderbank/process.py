@@ -1,4 +1,4 @@
-"""What a process takes from its machine: the clock, random ids, and private temporary files."""
+"""The system resources of a process: the clock, random IDs, and private temporary files."""
 
 from __future__ import annotations
 
@@ -16,8 +16,6 @@ from pathlib import Path
 from cinderbank.bank.layout import ulid
 from cinderbank.facts import BackupId
 
-# The clock and the random numbers of the machine, as ports.
-
 
 class SystemClock:
     def now(self) -> datetime:
@@ -25,8 +23,7 @@ class SystemClock:
 
 
 class UlidMint:
-    """Creates backup ids: ULIDs of 48 bits of milliseconds and 80 random bits. Two from the same millisecond have no
-    order."""
+    """Creates backup IDs: ULIDs of a 48-bit millisecond time and 80 random bits, unordered within a millisecond."""
 
     def __init__(self, clock: SystemClock) -> None:
         self._clock = clock
@@ -38,7 +35,7 @@ class UlidMint:
 
 
 def state_folder() -> Path:
-    """Where the commands of this user keep what must outlive them. It may not exist yet."""
+    """Return the folder for this user's persistent CLI state. It may not exist yet."""
     return Path(os.environ.get("XDG_STATE_HOME") or os.path.expanduser("~/.local/state")) / "cinderbank"
 
 
@@ -55,7 +52,7 @@ def keep_freed_memory() -> None:
 
 
 def write_secret_files(folder: Path, files: Mapping[str, bytes]) -> None:
-    """Creates `folder` (0700) with these files (0600). The names must come from our code, never from a Secret."""
+    """Create `folder` (0700) with these files (0600). The names must come from our code, never from a Secret."""
     folder.mkdir(mode=0o700, parents=True, exist_ok=True)
     for name, content in files.items():
         descriptor = os.open(folder / name, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
@@ -65,7 +62,7 @@ def write_secret_files(folder: Path, files: Mapping[str, bytes]) -> None:
 
 @contextmanager
 def secret_files(files: Mapping[str, bytes]) -> Iterator[Path]:
-    """Yields a folder with these files, which is deleted at the end."""
+    """Yield a folder with these files, which is deleted at the end."""
     folder = Path(tempfile.mkdtemp(prefix="cinderbank-"))
     try:
         write_secret_files(folder, files)
@@ -79,7 +76,7 @@ FOLDER_PREFIX = "cinderbank-operator-"
 
 @contextmanager
 def private_folder() -> Iterator[Path]:
-    """Yields the folder (0700) of this process for all temporary files, which is deleted at the end.
+    """Yield the folder (0700) of this process for all temporary files, which is deleted at the end.
 
     If an operator was killed, the next one deletes its folder, which may contain secrets of transfers. A file lock,
     which only a living process can hold, shows whether a folder is still in use.
@@ -96,7 +93,7 @@ def private_folder() -> Iterator[Path]:
 
 
 def _own_folder() -> tuple[Path, int]:
-    """Returns a new folder and the lock that we hold on it."""
+    """Create a temporary folder, and return it with the file descriptor that holds its lock."""
     while True:
         folder = Path(tempfile.mkdtemp(prefix=FOLDER_PREFIX))
         try:

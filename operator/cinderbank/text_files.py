@@ -17,7 +17,7 @@ _MARKS = (
 
 
 def text_of(content: bytes, where: str) -> str:
-    """Returns the text, with line feeds as line ends. Raises InvalidSpec, which shows none of the content."""
+    """Decode a file, with LF as line ends. Raise InvalidSpec, which names `where` but shows none of the content."""
     encoding = next((name for mark, name in _MARKS if content.startswith(mark)), None)
     if encoding is None and 0 in content[:2]:  # UTF-16 without a mark
         encoding = "utf-16-be" if content[0] == 0 else "utf-16-le"
@@ -30,17 +30,17 @@ def text_of(content: bytes, where: str) -> str:
 
 
 def invisible_in(text: str) -> str:
-    """Names the first character that looks like a space and is none to YAML, for the end of a message. Else empty."""
+    """Return an error message suffix that names the first tab or special space, which YAML rejects, or "" if none."""
     found = re.search("[\t\xa0\u2000-\u200b\u202f\u3000]", text)
     if found is None:
         return ""
-    what = "a tab" if found[0] == "\t" else f"the special space U+{ord(found[0]):04X}"
+    character = "a tab" if found[0] == "\t" else f"the special space U+{ord(found[0]):04X}"
     line = text.count("\n", 0, found.start()) + 1
-    return f"; line {line} has {what}, where YAML needs ordinary spaces"
+    return f"; line {line} has {character}, where YAML needs ordinary spaces"
 
 
 def read_text(path: Path, most_bytes: int) -> str:
-    """Raises InvalidSpec, OSError."""
+    """Read and decode a text file. Raise InvalidSpec if it is too large or cannot be decoded, or OSError."""
     with path.open("rb") as file:
         content = file.read(most_bytes + 1)
     if len(content) > most_bytes:

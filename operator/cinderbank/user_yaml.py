@@ -32,7 +32,7 @@ _QUOTED = re.compile(r"""(handle|alias|anchor|tag|character|but found|but got) (
 
 
 class _Size(NamedTuple):
-    """Of a value whose aliases are expanded."""
+    """The size of a YAML value after its aliases are expanded."""
 
     nodes: int = 1
     characters: int = 0
@@ -68,6 +68,7 @@ class _Loader(yaml.SafeLoader):
         return event
 
     def _expanded(self, anchor: str | None, line: str) -> _Size:
+        """Add an alias to the total and return its size. Raise InvalidSpec if it has no anchor or exceeds a limit."""
         if (size := self._sizes.get(anchor or "")) is None:
             raise InvalidSpec(
                 f"{self._where} is not YAML, because it has an alias without an anchor before it: {line}replace it by"
@@ -92,7 +93,7 @@ class _Loader(yaml.SafeLoader):
             self._open[-1] = self._open[-1][0], self._open[-1][1].with_child(size)
 
     def document(self) -> yaml.Node | None:
-        """The only document. Empty ones, such as that after a last `---`, do not count."""
+        """Return the only non-empty document, or None. Raise InvalidSpec if there are several."""
         found = None
         while self.check_node():
             node = self.get_node()
@@ -106,6 +107,7 @@ class _Loader(yaml.SafeLoader):
         return found
 
     def as_text(self, node: yaml.Node, typed: Container[str] = ()) -> Any:
+        """Convert a node to Python with strings or None as scalars. Top-level keys in `typed` keep their types."""
         if isinstance(node, yaml.SequenceNode):
             return [self.as_text(each) for each in node.value]
         if not isinstance(node, yaml.MappingNode):
@@ -123,7 +125,7 @@ class _Loader(yaml.SafeLoader):
 
 
 def load(text: str, where: str) -> Any:
-    """Returns values with the types of YAML, and None for an empty text. Raises InvalidSpec, which begins with `where`."""
+    """Parse YAML with its usual types, or return None if it is empty. Raise InvalidSpec, which begins with `where`."""
     with _loading(text, where, ignores_tags=False) as loader:
         node = loader.document()
         return None if node is None else loader.construct_document(node)
@@ -137,10 +139,8 @@ def load_as_text(
     ignores_tags: bool = False,
     on_repeated: Callable[[str, int], None] = lambda key, count: None,
 ) -> Any:
-    """Like `load`, but each scalar is a string or None, so that `project_id: 0123` stays as it is.
-
-    The top-level keys in `typed` keep their types. `on_repeated` is called for each top-level key that occurs more than once.
-    """
+    """Parse like `load`, but keep scalars as strings or None, so that `project_id: 0123` stays as it is. Top-level keys
+    in `typed` keep their types. `on_repeated` is called for each top-level key that occurs more than once."""
     with _loading(text, where, ignores_tags=ignores_tags) as loader:
         node = loader.document()
         if isinstance(node, yaml.MappingNode):
@@ -152,6 +152,7 @@ def load_as_text(
 
 @contextmanager
 def _loading(text: str, where: str, *, ignores_tags: bool) -> Iterator[_Loader]:
+    """Yield a loader for `text`, and convert its errors to InvalidSpec without quoting the content."""
     if "\t" in text:
         with suppress(ValueError, RecursionError):  # JSON may be indented with tabs, and YAML may not
             json.loads(text)

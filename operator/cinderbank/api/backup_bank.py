@@ -80,7 +80,7 @@ class Catalog(ApiModel):
 
     @property
     def shows_every_volume(self) -> bool:
-        """A limit that somebody has chosen stays a limit."""
+        """The effective everyVolume. It defaults to False if the user has changed maxEntries, to honor that limit."""
         return self.max_entries == DEFAULT_ENTRIES if self.every_volume is None else self.every_volume
 
     @property
@@ -89,7 +89,7 @@ class Catalog(ApiModel):
         return {} if self.selector is None else self.selector.tags
 
     def to_choice(self, now: datetime) -> Choice:
-        """Raises InvalidSpec."""
+        """Return the filter for listing the catalog's backups, without tags. Raise InvalidSpec for a bad maxAge."""
         selector, since = self.selector or CatalogSelector(), None
         if selector.max_age is not None:
             since = now - parse_duration(selector.max_age, "spec.catalog.selector.maxAge")
@@ -391,7 +391,7 @@ class BackupBankSpec(ApiModel):
 
 
 def is_read_only(spec: BackupBankSpec) -> bool:
-    """Also for a view of a spec."""
+    """Return whether the spec forbids writes. This is a function because views (`api/view.py`) have no methods."""
     return spec.access_mode == AccessMode.READ_ONLY or spec.at is not None
 
 

@@ -187,44 +187,44 @@ BANK_CHECK = Resource(
 
 
 def progress_of(seen: CheckProgress | None) -> CheckedProgress | None:
+    """Convert the progress that a check job has reported to status.progress."""
     if seen is None:
         return None
     percent = min(100, max(0, int(seen.percent)))
-    found = f"{seen.damaged} damaged" if seen.damaged else "none damaged"
+    findings = f"{seen.damaged} damaged" if seen.damaged else "none damaged"
     if seen.unchecked:
-        found += f", {seen.unchecked} unknown"
-    summary = f"{percent} %  {seen.backups} checked, {found}"
+        findings += f", {seen.unchecked} unknown"
+    summary = f"{percent} %  {seen.backups} checked, {findings}"
     return CheckedProgress.model_validate({**asdict(seen), "percent": percent, "summary": summary})
 
 
 def damaged_of(seen: CheckProgress | None) -> tuple[Damaged, ...] | None:
-    """Returns the damaged backups for the status. An entry that does not fit the schema is left out, as a job with
-    another image version may have written it."""
+    """Convert a job's progress to status.damaged. Skip invalid entries, as the job may run another version."""
     damaged = []
     for row in () if seen is None else seen.examples[:MAX_DAMAGED]:
-        found = {
+        values = {
             **asdict(row),
             "outcome": "damaged" if row.outcome == "damaged" else "unchecked",
             "lost_bytes": max(0, row.lost_bytes),
             "lost": [f"{first}-{last}" for first, last in row.lost[:10]],
         }
-        with suppress(ValueError):  # pydantic's ValidationError is one
-            damaged.append(Damaged.model_validate(found))
+        with suppress(ValueError):  # includes pydantic's ValidationError
+            damaged.append(Damaged.model_validate(values))
     return tuple(damaged) or None
 
 
 def ended_conditions(ended: CheckEnded) -> tuple[Condition, ...]:
-    """Ready first, then Intact."""
-    seen = ended.progress
-    counts = f"{seen.ok} backups are intact, {seen.damaged} damaged, {seen.unchecked} could not be checked"
-    if seen.flaws:
-        counts += f", {seen.flaws} defects that `cinderbank bank repair` repairs or explains"
+    """Return the conditions Ready and Intact, in this order, for a check that ran to its end."""
+    progress = ended.progress
+    counts = f"{progress.ok} backups are intact, {progress.damaged} damaged, {progress.unchecked} could not be checked"
+    if progress.flaws:
+        counts += f", {progress.flaws} defects that `cinderbank bank repair` repairs or explains"
     message = "; ".join((counts, *ended.problems))
-    if seen.damaged:
+    if progress.damaged:
         intact = Condition("Intact", "False", "DamageFound", message)
-    elif seen.flaws:
+    elif progress.flaws:
         intact = Condition("Intact", "False", "RepairNeeded", message)
-    elif seen.unchecked or seen.flaws_unchecked:
+    elif progress.unchecked or progress.flaws_unchecked:
         intact = Condition("Intact", "Unknown", "NotAllJudged", message)
     else:
         intact = Condition("Intact", "True", "AllWhole", message)

@@ -1,7 +1,7 @@
 """Derives the conditions of a BackupBank from a validation. Pure functions.
 
-A bank that was good and cannot be reached now stays usable, as running transfers handle the outage themselves. A
-wrong bank is not used any more: nothing may be written to it or deleted from it.
+A bank that was valid and cannot be reached now stays usable, as running transfers handle the outage themselves. A
+bank with an unexpected ID is no longer used: nothing may be written to it or deleted from it.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ class BankFound:
     """Features of the store, as tested now or before; None if they were never tested."""
     problems: tuple[str, ...] = ()
     keys: Opening = UNENCRYPTED
-    """How our keys open the bank. Its removed keys include those of earlier validations."""
+    """The encryption state and key IDs of the bank. The removed keys include those of earlier validations."""
     others: OtherWriters = ALONE
     """Other operators that write with our site name."""
     full: str | None = None
@@ -47,7 +47,7 @@ class BankFound:
 class BankVerdict:
     conditions: tuple[Condition, ...]
     found: BankFound | None
-    """None: the status keeps the values of the last successful validation."""
+    """The validation result. If None, the status keeps the values of the last successful validation."""
     ready: bool
 
     @property
@@ -57,32 +57,32 @@ class BankVerdict:
 
 
 def judge_bank(found: BankFound | CinderbankError, remembered_id: str | None, was_shared: bool = False) -> BankVerdict:
-    """Returns the conditions of a BackupBank, Ready first. `remembered_id` is the bankID in its status; `was_shared`
-    says whether its condition SiteShared is True."""
+    """Derive the conditions of a BackupBank, Ready first, from the result or error of its validation (`found`).
+    `remembered_id` is status.bankID, and `was_shared` is whether the condition SiteShared is already True."""
     if isinstance(found, CinderbankError):
         return BankVerdict(blocked(found), None, False)
     if remembered_id is not None and found.bank_id != remembered_id:
-        other = InvalidSpec(
+        mismatch = InvalidSpec(
             f"the bucket contains bank {found.bank_id}, but it was {remembered_id} before; correct"
             " endpoint, bucket and prefix, or create a new BackupBank for it",
             reason="BankIdMismatch",
         )
-        return BankVerdict(blocked(other), None, False)
+        return BankVerdict(blocked(mismatch), None, False)
     if found.capabilities is not None and not found.capabilities.fit:
         # Stalled and not only retried: new backups would not be safe.
-        unfit = Unsupported("; ".join(found.problems), reason="BankNotConsistent")
-        return BankVerdict(blocked(unfit), found, False)
-    shared = (*_site_shared(found, was_shared), *_rolled_back(found))
+        unsuitable = Unsupported("; ".join(found.problems), reason="BankNotConsistent")
+        return BankVerdict(blocked(unsuitable), found, False)
+    warnings = (*_site_shared(found, was_shared), *_rolled_back(found))
     if found.full is not None:
         # Not Stalled: backups wait, while restores and deletions continue, and deletions free space.
-        return BankVerdict((*blocked(StoreFull(found.full)), *shared), found, False)
-    message = "; ".join(("The bank can be used", *found.problems, *(each.message for each in shared)))
-    return BankVerdict((Condition("Ready", "True", "Validated", message), *shared), found, True)
+        return BankVerdict((*blocked(StoreFull(found.full)), *warnings), found, False)
+    message = "; ".join(("The bank can be used", *found.problems, *(each.message for each in warnings)))
+    return BankVerdict((Condition("Ready", "True", "Validated", message), *warnings), found, True)
 
 
-def _site_shared(found: BankFound, was_shared: bool) -> tuple[Condition, ...]:
-    """Starts when both writers have written in turn, and ends when the other one has written nothing for a day."""
-    others = found.others.lately if was_shared else found.others.beside_us
+def _site_shared(validation: BankFound, was_shared: bool) -> tuple[Condition, ...]:
+    """Return the condition SiteShared from when another operator writes after us until it has been idle for a day."""
+    others = validation.others.lately if was_shared else validation.others.beside_us
     if not others:
         return ()
     message = (
@@ -95,8 +95,9 @@ def _site_shared(found: BankFound, was_shared: bool) -> tuple[Condition, ...]:
     return (Condition(SITE_SHARED, "True", "SiteNameShared", message),)
 
 
-def _rolled_back(found: BankFound) -> tuple[Condition, ...]:
-    lost = found.keys.lost_data_key_id
+def _rolled_back(validation: BankFound) -> tuple[Condition, ...]:
+    """Return the condition RolledBack if the newest data key has disappeared from the bucket."""
+    lost = validation.keys.lost_data_key_id
     if lost is None:
         return ()
     message = (
@@ -111,7 +112,7 @@ def _rolled_back(found: BankFound) -> tuple[Condition, ...]:
 def refusal(
     name: str, *, bank_id: str | None, not_ready: tuple[str, str] | None, stalled: bool, deleting: bool
 ) -> CinderbankError | None:
-    """Returns why a backup or restore cannot use this BackupBank now; None if it can.
+    """Return the error that keeps a backup or restore from using this BackupBank now, or None.
 
     `not_ready` is the reason and message of its condition Ready if that is False. They are repeated on the backup, so
     that users need not look at another object.

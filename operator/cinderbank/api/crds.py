@@ -20,15 +20,14 @@ from cinderbank.api.kinds import RESOURCES
 from cinderbank.model import CATEGORY, GROUP, NAME_RULE, RULES, VERSION, ApiModel, Column, Resource
 
 HASH_ANNOTATION = f"{GROUP}/schema-hash"
-"""Annotation of every CRD with a hash of its schema. Compare it with the output of `cinderbank crds` to see which
-schema a cluster has."""
+"""Annotation of each CRD with the hash of its schema, to compare a cluster with the output of `cinderbank crds`."""
 
 KEPT = {
     "helm.sh/resource-policy": "keep",
     "argocd.argoproj.io/sync-options": "Prune=false,Delete=false",
     "kustomize.toolkit.fluxcd.io/prune": "disabled",
 }
-"""With a CRD all its objects go. So Helm, Argo CD and Flux leave it when the operator is uninstalled."""
+"""Make Helm, Argo CD and Flux keep the CRDs on uninstall, because deleting a CRD deletes all its objects."""
 
 HEADER = """\
 # Generated from the models in operator/cinderbank by `make crds`.
@@ -37,19 +36,18 @@ HEADER = """\
 
 
 def render_all() -> dict[str, str]:
-    """Returns the YAML text of every CRD by file name."""
+    """Return the YAML text of every CRD by file name."""
     dump = partial(kube_yaml.dump, width=100, allow_unicode=True)
     return {f"{each.crd_name}.yaml": f"{HEADER}---\n{dump(crd(each))}" for each in RESOURCES}
 
 
 def schema_hash(resource: Resource) -> str:
-    """Returns a hash that changes with every visible difference in the schema of this kind."""
+    """Return a hash that changes with every visible difference in the schema of this kind."""
     text = json.dumps(_schema(resource), sort_keys=True)
     return hashlib.sha256(text.encode()).hexdigest()[:16]
 
 
 def crd(resource: Resource) -> dict[str, Any]:
-    """Returns the CustomResourceDefinition of one kind."""
     return {
         "apiVersion": "apiextensions.k8s.io/v1",
         "kind": "CustomResourceDefinition",
@@ -67,7 +65,7 @@ def crd(resource: Resource) -> dict[str, Any]:
                 "plural": resource.plural,
                 "singular": resource.kind.lower(),
                 "shortNames": [resource.short_name],
-                # Without the category: a thousand RecoveryPoints would hide the rest of `kubectl get cinderbank`.
+                # RecoveryPoints have no category: a thousand would hide the rest of `kubectl get cinderbank`.
                 **({"categories": [CATEGORY]} if resource.kind != "RecoveryPoint" else {}),
             },
             "versions": [
@@ -114,46 +112,47 @@ def _schema(resource: Resource) -> dict[str, Any]:
 
 
 def structural_schema(model: type[ApiModel]) -> dict[str, Any]:
-    """Returns the schema of `model` without $ref, null, title and other keywords that the API server refuses."""
-    whole = model.model_json_schema(by_alias=True, schema_generator=_OpenApi3, mode="validation")
-    definitions = whole.pop("$defs", {})
-    return _structural(whole, definitions)
+    """Return the schema of `model` without $ref, null, title and other keywords that the API server refuses."""
+    schema = model.model_json_schema(by_alias=True, schema_generator=_OpenApi3, mode="validation")
+    definitions = schema.pop("$defs", {})
+    return _structural(schema, definitions)
 
 
 class _OpenApi3(GenerateJsonSchema):
     def nullable_schema(self, schema: core_schema.NullableSchema) -> JsonSchemaValue:
-        """Kubernetes leaves a field out instead of setting it to null, so the type stays the same."""
+        """Return the schema of the inner type, because Kubernetes omits a field instead of setting it to null."""
         return self.generate_inner(schema["schema"])
 
 
 def _structural(schema: dict[str, Any], definitions: dict[str, Any]) -> dict[str, Any]:
+    """Convert a JSON Schema to a structural schema recursively, inlining the `definitions` that it refers to."""
     merged = _inlined(schema, definitions)
     if isinstance(merged.get("default"), dict):
         # The API server accepts no null in a default, so keys without a value are left out.
         merged = {**merged, "default": _without_null(merged["default"])}
-    found = {
+    result = {
         key: value
         for key, value in merged.items()
         # This drops the keyword `title`. A property named title is a key of `properties` and is not affected.
         if key != "title" and not (key == "default" and value in (None, False, 0, "", [], {}))
     }
-    if "description" in found:
-        found["description"] = found["description"].replace("\n", " ")
+    if "description" in result:
+        result["description"] = result["description"].replace("\n", " ")
     # Empty defaults are dropped: they have no effect and cause differences between Git and the cluster.
-    if "const" in found:
-        found["enum"] = [found.pop("const")]
-    if found.get("type") == "integer":
-        found["format"] = "int64"
-    if "properties" in found:
-        found["properties"] = {name: _structural(part, definitions) for name, part in found["properties"].items()}
+    if "const" in result:
+        result["enum"] = [result.pop("const")]
+    if result.get("type") == "integer":
+        result["format"] = "int64"
+    if "properties" in result:
+        result["properties"] = {name: _structural(part, definitions) for name, part in result["properties"].items()}
     for key in ("items", "additionalProperties"):
-        if isinstance(found.get(key), dict):
-            found[key] = _structural(found[key], definitions)
-    return {key: found[key] for key in sorted(found, key=_rank)}
+        if isinstance(result.get(key), dict):
+            result[key] = _structural(result[key], definitions)
+    return {key: result[key] for key in sorted(result, key=_rank)}
 
 
 def _inlined(schema: dict[str, Any], definitions: dict[str, Any]) -> dict[str, Any]:
-    """Returns `schema` with its $ref resolved. Its own keywords, such as a field's description, take precedence."""
+    """Return `schema` with its $ref resolved. Its own keywords, such as a field's description, take precedence."""
     if "$ref" not in schema:
         return schema
     name = schema["$ref"].removeprefix("#/$defs/")
@@ -162,7 +161,7 @@ def _inlined(schema: dict[str, Any], definitions: dict[str, Any]) -> dict[str, A
 
 
 def _without_null(default: dict[str, Any]) -> dict[str, Any]:
-    """Returns `default` without null values, at any depth."""
+    """Return `default` without null values, at any depth."""
     return {
         key: _without_null(value) if isinstance(value, dict) else value
         for key, value in default.items()
@@ -174,11 +173,11 @@ _ORDER = ("description", "type", "format", "default", "enum")
 
 
 def _rank(key: str) -> tuple[int, str]:
-    """Sorts keywords for readers: the description and type first, properties and rules last."""
+    """Return a sort key that puts the description and type first, and the properties and rules last."""
     if key in _ORDER:
         return _ORDER.index(key), ""
-    late = ("required", "properties", RULES)
-    return (len(_ORDER) + 1 + late.index(key), "") if key in late else (len(_ORDER), key)
+    last = ("required", "properties", RULES)
+    return (len(_ORDER) + 1 + last.index(key), "") if key in last else (len(_ORDER), key)
 
 
 _HEAD = f"""\
@@ -205,28 +204,28 @@ def _section(resource: Resource) -> str:
         f"`kubectl get {resource.short_name}` shows: {columns}.\n",
     ]
     for part in ("spec", "status"):
-        whole = schema["properties"][part]
+        part_schema = schema["properties"][part]
         parts.append(f"### {resource.kind} {part}\n")
-        parts.append(f"{whole['description']}\n")
+        parts.append(f"{part_schema['description']}\n")
         parts.append("| Field | Type | Description |\n|---|---|---|")
-        parts.extend(_rows(part, whole))
+        parts.extend(_rows(part, part_schema))
         parts.append("")
     return "\n".join(parts)
 
 
 def _rows(path: str, schema: dict[str, Any]) -> Iterator[str]:
     required = schema.get("required", ())
-    for name, part in schema.get("properties", {}).items():
-        here = f"{path}.{name}"
-        notes = [part["description"]]
+    for name, field in schema.get("properties", {}).items():
+        field_path = f"{path}.{name}"
+        notes = [field["description"]]
         if name in required:
             notes.append("**Required.**")
-        if "default" in part and not isinstance(part["default"], dict):
-            notes.append(f"Defaults to `{part['default']}`.")
-        notes.extend(f"Validation: {found['message']}." for found in part.get(RULES, ()))
-        yield f"| `{here}` | {_type(part)} | {_cell(' '.join(notes))} |"
-        inner = part.get("items", part)
-        yield from _rows(here + ("[]" if "items" in part else ""), inner)
+        if "default" in field and not isinstance(field["default"], dict):
+            notes.append(f"Defaults to `{field['default']}`.")
+        notes.extend(f"Validation: {rule['message']}." for rule in field.get(RULES, ()))
+        yield f"| `{field_path}` | {_type(field)} | {_cell(' '.join(notes))} |"
+        inner = field.get("items", field)
+        yield from _rows(field_path + ("[]" if "items" in field else ""), inner)
 
 
 def _type(schema: dict[str, Any]) -> str:
@@ -244,5 +243,4 @@ def _type(schema: dict[str, Any]) -> str:
 
 
 def _cell(text: str) -> str:
-    """Escapes text for a cell of a Markdown table."""
     return text.replace("\n", " ").replace("\\|", "|").replace("|", "\\|")

@@ -20,6 +20,5 @@ RESOURCES: tuple[Resource, ...] = (
     RECOVERY_POINT,
     VOLUME_STANDBY,
 )
-"""All our kinds, in the order of the reference, in which they are also listed: what a policy has created comes before the
-policy."""
+"""All kinds, in the order of the reference and of listings: the objects that a policy creates precede the policy."""
 PLURALS = {resource.kind: resource.plural for resource in RESOURCES}

@@ -55,15 +55,14 @@ DAMAGE_FOUND = "DamageFound"
 """Reason of the condition Ready of a damaged backup."""
 
 REVISION = 2
-"""Raise it with each field of the status that existing RecoveryPoints must get: their backups are then read again."""
+"""Increment this for each new status field that existing RecoveryPoints need. Their backups are then read again."""
 
 MAX_TAGS = 32
 MAX_TAG_NAME = 63
 MAX_TAGS_CHARACTERS = 4096
-"""Maximum length of all tags together, names included: ten thousand RecoveryPoints must fit into etcd, whatever the
-writers of a bank store."""
+"""Limit for all tag names and values together, so that 10,000 RecoveryPoints fit into etcd whatever the bank holds."""
 MAX_SERVER_BYTES = 16 << 10
-"""A longer description of a server is left out, for the same reason. One with 128 volumes takes 10 KiB."""
+"""A longer server description is omitted to save space in etcd. A server with 128 volumes takes 10 KiB."""
 MAX_NAME = 255
 MAX_CLAIM = 63 + 1 + 253
 MAX_MARK = 64
@@ -148,49 +147,49 @@ class RecoveryPointStatus(ApiModel):
 def status_of(
     found: Described | Unreadable, degraded: bool, previous: object, generation: int, now: datetime
 ) -> dict[str, Any]:
-    """Returns the status as JSON. Besides `server` it has at most 8 KiB of ASCII text or 28 KiB of any text, whatever
-    the bank contains."""
+    """Return the JSON status for the backup `found`. `degraded` means damaged, and `previous` are the old conditions.
+    Apart from `server`, it has at most 8 KiB of ASCII text or 28 KiB of any text, whatever the bank contains."""
     conditions = merge_conditions(_conditions(found, degraded), previous, generation, now)
     if isinstance(found, Unreadable):
         return RecoveryPointStatus(conditions=conditions, last_read_time=now, looked_at_time=now).dump()
-    about = found.about
-    server = Server.from_text(about.server)
-    claim = claim_of(about.tags, about.volume_metadata)
-    marks = lineage_in(about.volume_metadata) | {ORIGIN: origin_of(about.volume_id, about.volume_metadata)}
+    backup = found.about
+    server = Server.from_text(backup.server)
+    pvc = claim_of(backup.tags, backup.volume_metadata)
+    lineage = lineage_in(backup.volume_metadata) | {ORIGIN: origin_of(backup.volume_id, backup.volume_metadata)}
     return RecoveryPointStatus(
         conditions=conditions,
         last_read_time=now,
         looked_at_time=now,
-        backup_name=shown_text(about.backup_name, MAX_NAME),
-        description=shown_text(about.description, MAX_DESCRIPTION),
-        volume_name=shown_text(about.volume_name, MAX_NAME),
-        claim=shown_text("/".join(claim), MAX_CLAIM) if claim else None,
+        backup_name=shown_text(backup.backup_name, MAX_NAME),
+        description=shown_text(backup.description, MAX_DESCRIPTION),
+        volume_name=shown_text(backup.volume_name, MAX_NAME),
+        claim=shown_text("/".join(pvc), MAX_CLAIM) if pvc else None,
         lineage={
-            name: shown_text(value, MAX_NAME if name == CSI_CLAIM_NAME else MAX_MARK) for name, value in marks.items()
+            name: shown_text(value, MAX_NAME if name == CSI_CLAIM_NAME else MAX_MARK) for name, value in lineage.items()
         },
-        volume_type=shown_text(about.volume_type, MAX_NAME),
-        bootable=about.bootable,
-        tags=shown_tags(about.tags),
+        volume_type=shown_text(backup.volume_type, MAX_NAME),
+        bootable=backup.bootable,
+        tags=shown_tags(backup.tags),
         server=server if server and len(server.to_text().encode()) <= MAX_SERVER_BYTES else None,
-        snapshot_time=about.snapshot_at,
-        size_gib=-(-about.size_bytes >> 30),
-        size_bytes=about.size_bytes,
-        data_bytes=about.data_bytes,
-        stored_bytes=about.stored_bytes,
+        snapshot_time=backup.snapshot_at,
+        size_gib=-(-backup.size_bytes >> 30),
+        size_bytes=backup.size_bytes,
+        data_bytes=backup.data_bytes,
+        stored_bytes=backup.stored_bytes,
         encrypted=found.encrypted,
-        content_format=about.content_format,
+        content_format=backup.content_format,
         fingerprint=found.fingerprint or None,
-        base_backup_id=about.base_id,
+        base_backup_id=backup.base_id,
         locked_until=found.locked_until,
         revision=REVISION,
     ).dump()
 
 
-def _conditions(found: Described | Unreadable, degraded: bool) -> tuple[Condition, ...]:
-    """As kstatus defines it: Stalled if only a human can solve the problem."""
-    if isinstance(found, Unreadable):
-        reason, message = found.reason, shown_text(found.message, MAX_MESSAGE)
-    elif degraded:
+def _conditions(backup: Described | Unreadable, is_damaged: bool) -> tuple[Condition, ...]:
+    """Return Ready, and Stalled for an unreadable or damaged backup, which in kstatus means that a human must act."""
+    if isinstance(backup, Unreadable):
+        reason, message = backup.reason, shown_text(backup.message, MAX_MESSAGE)
+    elif is_damaged:
         reason = DAMAGE_FOUND
         message = (
             "A check found that some of its data is lost (VolumeRestore.spec.salvage restores the rest),"
@@ -202,8 +201,7 @@ def _conditions(found: Described | Unreadable, degraded: bool) -> tuple[Conditio
 
 
 def labels_of(bank: str, key: PointKey, found: Described | Unreadable) -> dict[str, str]:
-    """Returns the labels of a RecoveryPoint, for label selectors. Tags never become labels: others choose their names,
-    and tools act on labels."""
+    """Return the labels of a RecoveryPoint. Tags never become labels: they are untrusted, and tools act on labels."""
     labels = {BANK_LABEL: bank, SITE_LABEL: key.site, VOLUME_ID_LABEL: key.volume_id, BACKUP_ID_LABEL: key.backup_id}
     if isinstance(found, Described) and _LABEL_VALUE.fullmatch(found.about.volume_name):
         labels[VOLUME_NAME_LABEL] = found.about.volume_name
@@ -211,7 +209,7 @@ def labels_of(bank: str, key: PointKey, found: Described | Unreadable) -> dict[s
 
 
 def shown_text(text: str, limit: int) -> str:
-    """Returns `text` for display in a terminal: shortened, and without control, direction and format characters."""
+    """Return `text` for display in a terminal: shortened, and without control, direction and format characters."""
     return clipped("".join(map(_shown, text[: limit + 1])), limit)
 
 
@@ -222,16 +220,16 @@ def _shown(character: str) -> str:
 
 
 def shown_tags(tags: Mapping[str, str]) -> dict[str, str]:
-    """Returns our own tags and then the others by name, as many as fit into MAX_TAGS_CHARACTERS."""
-    shown, left = {}, MAX_TAGS_CHARACTERS
+    """Return our own tags and then the others by name, as many as fit into MAX_TAGS_CHARACTERS."""
+    sanitized, remaining = {}, MAX_TAGS_CHARACTERS
     names = (name for name in tags if not name.startswith(CLAIM_METADATA_TAG))
     for each in sorted(names, key=lambda name: (not name.startswith(f"{GROUP}/"), name))[:MAX_TAGS]:
         name, value = shown_text(each, MAX_TAG_NAME), shown_text(tags[each], MAX_NAME)
-        left -= len(name) + len(value)
-        if left < 0:
+        remaining -= len(name) + len(value)
+        if remaining < 0:
             break
-        shown[name] = value
-    return shown
+        sanitized[name] = value
+    return sanitized
 
 
 RECOVERY_POINT = Resource(
@@ -276,7 +274,7 @@ _DIGEST_BYTES = 5
 
 
 def point_name(bank: str, key: PointKey) -> str:
-    """Returns metadata.name of the RecoveryPoint for `key`: at most 63 characters, lower case, and never changing.
+    """Return metadata.name of the RecoveryPoint for `key`: at most 63 characters, lower case, and never changing.
 
     Backup ids are upper case, which object names must not be. Two ids never differ only in case.
     """
@@ -317,11 +315,11 @@ class Plan:
 
     delete: tuple[Present, ...]
     create: tuple[tuple[str, PointKey], ...]
-    """Newest first."""
+    """The names and backups of the missing RecoveryPoints, newest first."""
     outdated: tuple[tuple[Present, PointKey], ...]
-    """To be read again: they have no status, or the result of a check has changed."""
+    """RecoveryPoints to read again, because they have no status or the result of a check has changed."""
     unreadable: tuple[tuple[Present, PointKey], ...]
-    """To be tried again, those with the oldest attempt first."""
+    """RecoveryPoints whose backup could not be read, to be retried with the oldest attempt first."""
     taken: int
     """Number of backups whose name another object already has."""
     kept: int
@@ -329,33 +327,33 @@ class Plan:
 
 
 def plan(bank: str, newest: Iterable[PointKey], present: Iterable[Present], damaged: Set[PointKey]) -> Plan:
-    """Compares the backups that should have a RecoveryPoint (`newest`, newest first) with those that have one. After
+    """Compare the backups that should have a RecoveryPoint (`newest`, newest first) with those that have one. After
     all changes are made, the next plan for the same bank is empty, except for `unreadable`."""
     wanted: dict[str, PointKey] = {}
     for key in newest:
         wanted.setdefault(point_name(bank, key), key)
-    left = dict(wanted)
+    create = dict(wanted)
     delete: list[Present] = []
-    again: list[tuple[Present, PointKey]] = []
+    outdated: list[tuple[Present, PointKey]] = []
     unreadable: list[tuple[Present, PointKey]] = []
     taken = kept = 0
     for each in present:
-        found = wanted.get(each.name)
+        wanted_key = wanted.get(each.name)
         if not each.ours:
-            taken += left.pop(each.name, None) is not None
+            taken += create.pop(each.name, None) is not None
         elif each.deleting:
-            left.pop(each.name, None)  # created again once it is gone
-        elif found is None or each.key != found:
+            create.pop(each.name, None)  # created again once it is gone
+        elif wanted_key is None or each.key != wanted_key:
             delete.append(each)  # if it names another backup, it is created again
         else:
-            left.pop(each.name, None)
+            create.pop(each.name, None)
             if not each.chosen:
                 delete.append(each)
             elif each.state is PointState.UNREADABLE:
-                unreadable.append((each, found))
-            elif each.state is (PointState.DEGRADED if found in damaged else PointState.READABLE):
+                unreadable.append((each, wanted_key))
+            elif each.state is (PointState.DEGRADED if wanted_key in damaged else PointState.READABLE):
                 kept += 1
             else:
-                again.append((each, found))
+                outdated.append((each, wanted_key))
     unreadable.sort(key=lambda pair: (pair[0].read_at.timestamp() if pair[0].read_at else 0.0, pair[0].name))
-    return Plan(tuple(delete), tuple(left.items()), tuple(again), tuple(unreadable), taken, kept)
+    return Plan(tuple(delete), tuple(create.items()), tuple(outdated), tuple(unreadable), taken, kept)

@@ -1,11 +1,10 @@
 """The status fields that VolumeBackup and VolumeRestore have in common.
 
-There are two sorts of fields. The operator reads back what it has to remember; these fields have the names of
-`runs.state.Memory`. All others are only shown to users and come from `Report`.
+The operator reads back the persisted state of a run, whose fields have the names of `runs.state.Memory`. All other
+fields come from `Report` and are only shown to users.
 
-Nothing that is read is trusted, because anyone who may patch a status may have written it. An invalid value that has to
-be remembered raises InvalidSpec: a guess could leave resources behind in the cloud. Invalid values of other fields are
-ignored.
+A status is untrusted, because anyone who may patch it may have written it. An invalid value in the persisted state
+raises InvalidSpec, as a guess could leave orphans in the cloud. Invalid values of other fields are ignored.
 """
 
 from __future__ import annotations
@@ -296,7 +295,7 @@ class RunStatus(ApiModel):
     )
 
     memory: ClassVar[type[Memory]]
-    """The class of what a status of this kind remembers."""
+    """The class of the persisted state that this kind of status holds."""
 
     observed_generation: Count | None = None
     """The metadata.generation that this status describes."""
@@ -372,7 +371,7 @@ class RunStatus(ApiModel):
 
     @classmethod
     def remembered(cls, raw: object) -> Memory:
-        """The memory in a status, as the API server returned it, or None. Raises InvalidSpec."""
+        """Parse the run's persisted state from the JSON status, which may be None. Raise InvalidSpec if invalid."""
         if isinstance(raw, Mapping):
             raw = {k: v for k, v in raw.items() if k not in _NOT_READ_BACK and v is not None}
         found = cls.read(raw, "status").model_dump()
@@ -381,13 +380,10 @@ class RunStatus(ApiModel):
 
     @classmethod
     def of(cls, memory: Memory, report: Report, previous: object, generation: int, now: datetime) -> Self:
-        """The status to write. `previous` is the one that was read: its conditions keep their times, and its progress
-        stays visible.
-
-        Raises BrokenInvariant if the schema does not allow the result, because the API server would refuse it.
-        """
+        """Build the status to write from the persisted state and the report. Condition times and the last progress
+        carry over from the `previous` status. Raise BrokenInvariant if the API server would refuse the result."""
         before = previous if isinstance(previous, Mapping) else {}
-        found = {
+        values = {
             **{each.name: getattr(memory, each.name) for each in fields(memory)},
             "transport_reason": memory.transport_reason or None,
             "observed_generation": generation,
@@ -397,12 +393,12 @@ class RunStatus(ApiModel):
             "temporaries": report.temporaries[:TEMPORARIES_LIMIT],
         }
         try:
-            return cls.model_validate(found).with_deprecated(memory, before)
-        except ValidationError as wrong:
-            raise BrokenInvariant(f"status does not fit its own schema: {wrong}") from wrong
+            return cls.model_validate(values).with_deprecated(memory, before)
+        except ValidationError as error:
+            raise BrokenInvariant(f"status does not fit its own schema: {error}") from error
 
     def with_deprecated(self, memory: Memory, previous: Mapping[str, object]) -> Self:
-        """Returns this status with the values of its deprecated fields."""
+        """Return this status with the values of its deprecated fields."""
         return self
 
 
@@ -410,14 +406,13 @@ UNSEEN = {"phase": Phase.PENDING.value, "conditions": WAITING}
 """The status of a new object, before the operator has seen it."""
 
 
-# --- progress for people: percent, rate, time left, and the text of the column Progress -------------
+# Progress as users see it: percent, rate, remaining time, and the text of the column Progress
 
 _UNITS = ("B", "KiB", "MiB", "GiB", "TiB")
 
 
 def progress_of(seen: TransferProgress) -> Progress:
-    """The progress that a transfer reported, for the status. Invalid values (negative, infinite) become 0 or are left
-    out."""
+    """Convert a job's progress to status.progress. Negative or non-finite values become 0 or are omitted."""
     percent = _percent(seen.bytes_processed, seen.bytes_total)
     rate = _whole(seen.rate_bytes_per_second)
     eta = None if seen.eta_seconds is None or not math.isfinite(seen.eta_seconds) else _whole(seen.eta_seconds)
@@ -436,7 +431,7 @@ def progress_of(seen: TransferProgress) -> Progress:
 
 
 def at_rest(last: Progress, *, completed: bool) -> Progress:
-    """The last progress of a transfer that has ended: without rate and remaining time, and complete if Completed."""
+    """Return the progress of a transfer that has ended: without rate and ETA, and at 100 % if `completed`."""
     processed = last.bytes_total if completed else last.bytes_processed
     percent = 100 if completed else _percent(processed, last.bytes_total)
     return last.model_copy(
@@ -455,7 +450,7 @@ def _whole(number: float) -> int:
 
 
 def _percent(done: int, total: int) -> int:
-    """Rounded down, so that 100 means all."""
+    """Return the percentage, rounded down so that 100 means complete."""
     return min(100, max(0, done * 100 // total)) if total > 0 else 0
 
 
@@ -469,7 +464,7 @@ def _summary(percent: int, rate: int, eta_seconds: int | None) -> str:
 
 
 def shown_bytes(count: int) -> str:
-    """1536 -> `1.5 KiB`. No decimals from 10 on."""
+    """Format a number of bytes, for example 1536 as `1.5 KiB`. Values of 10 or more have no decimals."""
     value, unit = float(count), 0
     while value >= 1024 and unit < len(_UNITS) - 1:
         value, unit = value / 1024, unit + 1
@@ -478,7 +473,7 @@ def shown_bytes(count: int) -> str:
 
 
 def shown_seconds(seconds: int) -> str:
-    """The two largest units: `45s`, `3m`, `1h5m`, `2d3h`."""
+    """Format a duration with at most two units: `45s`, `3m`, `1h5m`, `2d3h`."""
     if seconds < 60:
         return f"{seconds}s"
     minutes = seconds // 60
@@ -491,6 +486,7 @@ def shown_seconds(seconds: int) -> str:
 
 
 def _progress(memory: Memory, report: Report, previous: object) -> Progress | None:
+    """Return status.progress from the report, or from its `previous` value if the report has no progress."""
     try:
         last = Progress.model_validate(previous)
     except ValidationError:
@@ -499,5 +495,5 @@ def _progress(memory: Memory, report: Report, previous: object) -> Progress | No
         return last and at_rest(last, completed=report.phase is Phase.COMPLETED)
     progress = progress_of(report.progress)
     if last and progress.bytes_read is None and memory.transport is Transport.CEPH:
-        return progress.model_copy(update={"bytes_read": last.bytes_read})  # the commit record does not have it
+        return progress.model_copy(update={"bytes_read": last.bytes_read})  # missing from the commit record
     return progress

@@ -1,15 +1,15 @@
-"""Reads stored objects through their models, one field at a time, so that mypy names a field that does not exist.
+"""Reads stored objects through their models, one field at a time, so that mypy reports a field that does not exist.
 
     backup = VolumeBackup(raw)
     bank, volume = backup.spec.bank_ref.name, or_empty(backup.status.source, SourceVolume).name
 
 `ApiModel.read` validates a whole spec or status, and is for code that acts on it. Code that lists, counts or describes
 must also show an object that is invalid, or that another release has written. So a view checks only the type of the
-field that is asked for, and never raises. A field that is missing or has another type reads as its default; if it has
+field that is read, and never raises. A field that is missing or has another type reads as its default; if it has
 none, as "", 0, False, 1970 or a part without fields. Entries of another type are left out of a list or a map. Limits
-and patterns are not checked, and an unknown word of an enumeration stays that text.
+and patterns are not checked, and an unknown enum value is returned as a string.
 
-To mypy a view is its model. It has only the fields of the model, not its methods; `stored` returns the JSON behind it.
+To mypy a view is its model. It has only the fields of the model, not its methods; `raw_json` returns its JSON.
 """
 
 from __future__ import annotations
@@ -42,30 +42,30 @@ Spec = TypeVar("Spec", bound=ApiModel)
 Status = TypeVar("Status", bound=ApiModel)
 
 EPOCH = datetime.fromtimestamp(0, UTC)
-"""What a required time reads as if it is missing."""
+"""The value of a required time field that is missing."""
 
 _MAPPING = (dict, Mapping)  # the test for dict is several times faster
 
 
 def view(model: type[Model], value: object) -> Model:
-    """Returns a view of any part of an object."""
+    """Wrap JSON in a read-only view with the fields of `model`. Missing or mistyped fields read as their defaults."""
     found: Model = _view_class(model)(value if isinstance(value, _MAPPING) else {})
     return found
 
 
 def or_empty(part: Model | None, model: type[Model]) -> Model:
-    """Returns an optional part; if it is missing, a view without fields."""
+    """Return `part`, or an empty view of `model` if it is None."""
     return view(model, None) if part is None else part
 
 
 def stored(part: ApiModel | None) -> Mapping[str, Any]:
-    """Returns the JSON behind a view, with the fields that its model does not know; empty for None."""
+    """Return the JSON behind a view, with the fields that its model does not know; empty for None."""
     found: object = part
     return found.json if isinstance(found, _View) else {} if part is None else part.dump()
 
 
 def time_of(value: object) -> datetime | None:
-    """Returns an RFC 3339 time in UTC; None for anything else."""
+    """Return an RFC 3339 time in UTC; None for anything else."""
     if not isinstance(value, str):
         return None
     try:
@@ -75,7 +75,7 @@ def time_of(value: object) -> datetime | None:
         return None
 
 
-# Whole objects
+# Views of complete objects
 
 
 class ObjectMeta(ApiModel):
@@ -93,7 +93,7 @@ class ObjectMeta(ApiModel):
 
 
 class Object(Generic[Spec, Status]):
-    """A view of an object as the API server returns it. Its `kind` is not looked at: the items of a list have none."""
+    """A view of an object as the API server returns it. Its `kind` is ignored: the items of a list have none."""
 
     spec_model: type[Spec]
     status_model: type[Status]
@@ -107,15 +107,15 @@ class Object(Generic[Spec, Status]):
 
     @property
     def is_deleting(self) -> bool:
-        """True even if the time of the deletion cannot be read."""
+        """Whether the object has a deletionTimestamp, even an unreadable one."""
         return "deletionTimestamp" in stored(self.metadata)
 
     def condition(self, type_: str) -> Condition:
-        """Returns the condition of this type. If there is none, all its texts are empty."""
+        """Return the condition of this type. If there is none, all its texts are empty."""
         return view(Condition, self._condition(type_))
 
     def holds(self, type_: str) -> bool | None:
-        """Returns the status of a condition; None if it is Unknown or missing."""
+        """Return the status of a condition; None if it is Unknown or missing."""
         status = self._condition(type_).get("status")
         return status == "True" if status in ("True", "False") else None
 
@@ -132,14 +132,14 @@ class Object(Generic[Spec, Status]):
 
 
 class CommonStatus(ApiModel):
-    """What has the same name in the status of each kind that has it."""
+    """The status fields that several kinds share."""
 
     phase: Phase | None = None
     conditions: Conditions | None = None
 
 
 class AnyKind(Object[ApiModel, CommonStatus]):
-    """For what does not depend on the kind."""
+    """A view of the metadata, phase and conditions of an object of any kind."""
 
     spec_model, status_model = ApiModel, CommonStatus
 
@@ -161,7 +161,7 @@ class VolumeBackup(Object[VolumeBackupSpec, VolumeBackupStatus]):
 
     @property
     def volume_name(self) -> str:
-        """Also before the operator has looked at the volume. Empty if it is not known."""
+        """The volume's name from the status or, until that has it, the spec or annotation. Empty if unknown."""
         if self.status.source:
             return self.status.source.name
         return self.spec.source.volume_name or self.metadata.annotations.get(VOLUME_NAME_ANNOTATION, "")
@@ -175,7 +175,7 @@ class VolumeRestore(Object[VolumeRestoreSpec, VolumeRestoreStatus]):
     spec_model, status_model = VolumeRestoreSpec, VolumeRestoreStatus
 
     def run_history(self) -> list[RunBackup]:
-        """Returns status.resolved.history, as `choose_backups` takes it."""
+        """Return status.resolved.history, as `choose_backups` takes it."""
         listed = self.status.resolved.history if self.status.resolved else None
         return [RunBackup(*(getattr(each, it.name) for it in fields(RunBackup))) for each in listed or ()]
 
@@ -186,14 +186,14 @@ class VolumeStandby(Object[VolumeStandbySpec, VolumeStandbyStatus]):
 
 Run = VolumeBackup | VolumeRestore
 Task = VolumeBackup | VolumeRestore | BankCheck
-"""The kinds that have a phase, and end."""
+"""The kinds that run once and have a phase."""
 Ours = BackupBank | BankCheck | RecoveryPoint | VolumeBackup | VolumeBackupPolicy | VolumeRestore | VolumeStandby
 
 _BY_KIND: dict[str, type[Ours]] = {each.__name__: each for each in get_args(Ours)}
 
 
 def typed(raw: Mapping[str, Any]) -> Ours:
-    """Returns the view for the kind of one of our objects. `isinstance` or `match` tells which it is."""
+    """Wrap a custom resource in the view class that its `kind` names."""
     return _BY_KIND[raw["kind"]](raw)
 
 
@@ -215,10 +215,10 @@ class _View:  # noqa: PLW1641 - JSON has no hash
 
 class _Reader(NamedTuple):
     read: Callable[[Any], Any]
-    """Returns None for a value of another type."""
+    """Converts a JSON value, or returns None if it has another type."""
     empty: Callable[[], Any]
     plain: type | None = None
-    """A value of this type needs no reading. That saves a call for most fields."""
+    """Values of exactly this type are returned without `read`, which saves a call for most fields."""
 
 
 @cache
@@ -228,18 +228,19 @@ def _view_class(model: type[ApiModel]) -> Any:
 
 
 def _property(name: str, field: FieldInfo) -> property:
+    """Return the property that reads this field from a view's JSON, with a default for a missing or mistyped value."""
     key = field.alias or name
     read, empty, plain = _reader(Annotated[(field.annotation, *field.metadata)] if field.metadata else field.annotation)
     default = None if field.is_required() else field.get_default(call_default_factory=True)
     if isinstance(default, ApiModel):
         default = view(type(default), default.model_dump(mode="json", by_alias=True, exclude_unset=True))
-    is_made_anew = field.is_required() or isinstance(default, dict | list)
+    needs_new_value = field.is_required() or isinstance(default, dict | list)
 
     def get(self: _View) -> Any:
         value = self.json.get(key)
         if type(value) is plain or (value is not None and (value := read(value)) is not None):
             return value
-        return empty() if is_made_anew else default
+        return empty() if needs_new_value else default
 
     return property(get)
 
@@ -277,13 +278,13 @@ def _single(type_: Any) -> _Reader:
     return _validating(type_)
 
 
-def _sequence(kind: Any, read_entry: Callable[[Any], Any]) -> _Reader:
+def _sequence(sequence_type: Any, read_entry: Callable[[Any], Any]) -> _Reader:
     def read(value: Any) -> Any:
         if not isinstance(value, (list, tuple)):
             return None
-        return kind([each for each in map(read_entry, value) if each is not None])
+        return sequence_type([each for each in map(read_entry, value) if each is not None])
 
-    return _Reader(read, kind)
+    return _Reader(read, sequence_type)
 
 
 def _map(read_entry: Callable[[Any], Any]) -> _Reader:
@@ -296,7 +297,7 @@ def _map(read_entry: Callable[[Any], Any]) -> _Reader:
 
 
 def _validating(type_: Any) -> _Reader:
-    """For a type whose JSON only pydantic can convert."""
+    """Return a reader for a type whose JSON only pydantic can convert."""
     validate = TypeAdapter(type_).validate_python
 
     def read(value: Any) -> Any:

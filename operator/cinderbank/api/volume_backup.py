@@ -49,7 +49,7 @@ from cinderbank.model import (
 from cinderbank.runs import state
 
 VOLUME_NAME_ANNOTATION = f"{GROUP}/volume-name"
-"""On a backup that names its volume by id: what people call the volume, until the status says it. Only clients read it."""
+"""The volume's name, on a backup that selects it by ID. Only clients read it, until the status has the name."""
 
 ShortName = Annotated[
     str,
@@ -155,7 +155,7 @@ class VolumeBackupStatus(RunStatus):
     exist."""
 
     def with_deprecated(self, memory: state.Memory, previous: Mapping[str, object]) -> Self:
-        """The copies have a reconciler of their own, so what it has written stays."""
+        """Return this status with the `previous` copies and condition Copied, which another reconciler writes."""
         if previous.get("copies"):
             with suppress(ValidationError):
                 before = self.model_validate({name: previous.get(name) for name in ("copies", "conditions")})
@@ -197,7 +197,7 @@ class Timeouts(ApiModel):
     """Timeout for a Job with an attached device to start. After it, the transport Auto falls back to Glance."""
 
     def to_domain(self) -> state.Timeouts:
-        """Raises InvalidSpec."""
+        """Convert to the timeouts that the rules use. Raise InvalidSpec for an invalid duration."""
         return state.Timeouts(
             **{name: parse_duration(text, f"spec.timeouts.{camel_case(name)}") for name, text in self}
         )
@@ -290,7 +290,7 @@ class Hook(ApiModel):
     their condition Consistent is False."""
 
     def to_domain(self) -> sets.Hook:
-        """Raises InvalidSpec."""
+        """Convert to the hook that the rules use. Raise InvalidSpec for an invalid duration."""
         return sets.Hook(
             name=self.name,
             labels=self.pod_selector.match_labels,
@@ -336,7 +336,7 @@ class VolumeBackupSpec(ApiModel):
                 "hooks",
             )
         ),
-        # Objects of version 0.1.0 have Refuse as their default, and `kubectl replace` brings today's.
+        # Objects of version 0.1.0 have the default Refuse, and `kubectl replace` applies the current default.
         rule(
             "self.encryptedVolumes == oldSelf.encryptedVolumes"
             " || oldSelf.encryptedVolumes == 'Refuse' && self.encryptedVolumes == 'Reencrypt'",
@@ -404,9 +404,9 @@ class VolumeBackupSpec(ApiModel):
 
     def to_request(self, name: str) -> BackupRequest:
         """Convert to the request that the rules work with. `name` is metadata.name. Raises InvalidSpec."""
-        source, claim = self.source, self.source.persistent_volume_claim
-        ways = (source.volume_id, source.volume_name, claim, source.snapshot_id)
-        if sum(way is not None for way in ways) != 1:
+        source, pvc = self.source, self.source.persistent_volume_claim
+        sources = (source.volume_id, source.volume_name, pvc, source.snapshot_id)
+        if sum(each is not None for each in sources) != 1:
             raise InvalidSpec(
                 "spec.source: set exactly one of volumeID, volumeName, persistentVolumeClaim and snapshotID"
             )
@@ -427,7 +427,7 @@ class VolumeBackupSpec(ApiModel):
             encrypted_volumes=self.encrypted_volumes,
             tags=self.tags,
             server=None if self.server is None else self.server.to_text(),
-            claim_name=None if claim is None else claim.name,
+            claim_name=None if pvc is None else pvc.name,
             snapshot_id=None if source.snapshot_id is None else SnapshotId(source.snapshot_id),
             set=sets.SetRequest(set_name, size, hooks, bool(self.set and self.set.partial))
             if set_name or hooks

@@ -210,25 +210,25 @@ class VolumeBackupPolicyStatus(ApiModel):
 
     @classmethod
     def readable(cls, raw: Mapping[str, Any] | None) -> VolumeBackupPolicyStatus:
-        """Returns a status without the fields that cannot be read. A policy can go on without any of them."""
-        found = raw or {}
-        if isinstance(old := found.get("retention"), Mapping):  # it may have only the deprecated names
+        """Parse a JSON status, and drop its invalid fields, because a policy can continue without any of them."""
+        values = raw or {}
+        if isinstance(old := values.get("retention"), Mapping):  # it may have only the deprecated names
             retention = {"toDelete": old.get("going", 0), **old}
-            found = {"deletedInRun": old.get("deletedInRun", 0), **found, "retention": retention}
+            values = {"deletedInRun": old.get("deletedInRun", 0), **values, "retention": retention}
         try:
-            return cls.model_validate(found)
-        except ValidationError as wrong:
-            unreadable = {each["loc"][0] for each in wrong.errors()}
-            return cls.read({key: value for key, value in found.items() if key not in unreadable}, "status")
+            return cls.model_validate(values)
+        except ValidationError as error:
+            unreadable = {each["loc"][0] for each in error.errors()}
+            return cls.read({key: value for key, value in values.items() if key not in unreadable}, "status")
 
     def remembering(self, memory: RunMemory) -> VolumeBackupPolicyStatus:
-        """Returns this status with `memory`, which must survive a restart. `to` reads it again."""
+        """Return a copy with the fields of `memory`, the state that must survive a restart. `to` reads it back."""
         run = None if memory.run is None else RunUnderWay.model_validate(memory.run)
-        found = {each.name: getattr(memory, each.name) for each in fields(memory)}
+        values = {each.name: getattr(memory, each.name) for each in fields(memory)}
         retention = self.retention and self.retention.model_copy(
             update={"going": self.retention.to_delete, "deleted_in_run": memory.deleted_in_run}
         )
-        return self.model_copy(update={**found, "run": run, "retention": retention})
+        return self.model_copy(update={**values, "run": run, "retention": retention})
 
 
 Keep = Annotated[int, Field(ge=0, le=10_000)] | None
@@ -301,9 +301,9 @@ class VolumeSelector(VolumePattern):
     """Volumes to leave out, even if other fields match them."""
 
     def digest(self) -> str:
-        """Without defaults, so that a field of a later release is not taken for an edit."""
-        asked = self.model_dump(mode="json", by_alias=True, exclude_defaults=True, exclude={"exclude"})
-        return trigger_digest(json.dumps(asked, sort_keys=True))
+        """Hash the selector without exclude. Defaults are omitted, so a release's new field is not seen as an edit."""
+        criteria = self.model_dump(mode="json", by_alias=True, exclude_defaults=True, exclude={"exclude"})
+        return trigger_digest(json.dumps(criteria, sort_keys=True))
 
 
 class TemplateMetadata(ApiModel):
@@ -312,8 +312,7 @@ class TemplateMetadata(ApiModel):
     labels: Annotated[
         Labels,
         Ruled(
-            # the cost estimate of startsWith depends on the prefix; that of contains depends on the longest key and
-            # exceeds the budget
+            # Uses startsWith, because the CEL cost of contains depends on the longest key and exceeds the budget.
             "self.all(key, key.size() <= 317 && !key.startsWith('argocd.argoproj.io/')"
             " && !key.startsWith('kustomize.toolkit.fluxcd.io/')"
             " && !key.startsWith('helm.toolkit.fluxcd.io/') && !key.startsWith('cinderbank.io/')"
@@ -350,8 +349,7 @@ class Template(ApiModel):
     VolumeBackups."""
 
     def to_labels(self) -> dict[str, str]:
-        """Returns the labels of the template. Drops labels that are not allowed, in case the policy was stored without
-        the rule of the schema."""
+        """Return the template's labels without forbidden ones, in case the policy was stored without validation."""
         return {key: v for key, v in self.metadata.labels.items() if not is_foreign_label(key)}
 
 
@@ -402,9 +400,9 @@ class Retention(ApiModel):
     not restored from it. If unset, the last backups of a deleted volume do not expire."""
 
     def to_domain(self) -> rules_of_retention.Retention:
-        """Raises InvalidSpec (RetentionKeepsNothing) if all keep rules are 0."""
-        asked = {why: getattr(self, f"keep_{why.lower()}") for why in (Why.LAST, *rules_of_retention.PERIODS)}
-        keep = {why: number for why, number in asked.items() if number is not None}
+        """Convert to the retention rules. Raise InvalidSpec (RetentionKeepsNothing) if all keep rules are 0."""
+        counts = {each: getattr(self, f"keep_{each.lower()}") for each in (Why.LAST, *rules_of_retention.PERIODS)}
+        keep = {each: number for each, number in counts.items() if number is not None}
         within = None if self.keep_within is None else parse_age(self.keep_within, "spec.retention.keepWithin")
         if keep and not any(keep.values()) and within is None:
             raise InvalidSpec(
@@ -418,11 +416,11 @@ class Retention(ApiModel):
     @property
     def has_rules(self) -> bool:
         """False if every good backup is kept."""
-        counts = (getattr(self, f"keep_{why.lower()}") for why in (Why.LAST, *rules_of_retention.PERIODS))
+        counts = (getattr(self, f"keep_{each.lower()}") for each in (Why.LAST, *rules_of_retention.PERIODS))
         return any(counts) or bool(self.keep_within or self.expire_gone_after)
 
     def to_expiry(self) -> timedelta | None:
-        """Raises InvalidSpec."""
+        """Return expireGoneAfter as a duration, or None if it is unset. Raise InvalidSpec if it is invalid."""
         after = self.expire_gone_after
         return None if after is None else parse_age(after, "spec.retention.expireGoneAfter")
 
@@ -450,6 +448,7 @@ class PolicyDrill(ApiModel):
     volume. Defaults to 3 if `every` is set."""
 
     def to_history(self) -> DrillHistory:
+        """Return how many passed and failed drills the deprecated fields keep per volume."""
         passed, failed = (0, 0) if self.every is None else (1, 3)
         return DrillHistory(
             self.successful_history_limit or passed,
@@ -545,11 +544,11 @@ class VolumeBackupPolicySpec(ApiModel):
 
     @property
     def is_one_unit(self) -> bool:
-        """True if all selected volumes need each other."""
+        """Whether all selected volumes must be backed up together, because of hooks or a Cinder group."""
         return bool(self.template.spec.hooks or self.group)
 
     def to_rules(self, uid: str) -> RunRules:
-        """Raises InvalidSpec (InvalidSchedule, UnknownTimeZone, ...)."""
+        """Return the scheduling rules, with a jitter derived from the policy's `uid`. Raise InvalidSpec if invalid."""
         if (self.selector is None) == (self.group is None):
             raise InvalidSpec("spec.selector: set exactly one of selector and group")
         jitter = _duration(self.jitter, "spec.jitter") or timedelta()

@@ -291,7 +291,7 @@ ByteRange = Annotated[
 ]
 """First and last byte."""
 StoredByteRange = Annotated[ByteRange, WithJsonSchema({**_RANGE_SCHEMA, "x-kubernetes-preserve-unknown-fields": True})]
-"""Version 0.1.0 stored it as an object, which the API server would return empty without this extension."""
+"""Version 0.1.0 stored a range as an object, which the API server would return empty without this extension."""
 
 
 class Ranges(ApiModel):
@@ -319,10 +319,10 @@ class LostRanges(ApiModel):
 
     @model_validator(mode="after")
     def _with_both_names(self) -> Self:
-        found = self.lost_bytes if self.total_bytes is None else self.total_bytes
-        if found is None:
+        size_bytes = self.lost_bytes if self.total_bytes is None else self.total_bytes
+        if size_bytes is None:
             raise ValueError("bytes is missing")
-        vars(self).update(total_bytes=found, lost_bytes=found)
+        vars(self).update(total_bytes=size_bytes, lost_bytes=size_bytes)
         return self
 
 
@@ -443,15 +443,15 @@ class VolumeRestoreStatus(RunStatus):
 
     def with_deprecated(self, memory: state.Memory, previous: abc.Mapping[str, object]) -> Self:
         assert isinstance(memory, RestoreMemory)
-        plan, placed = self.plan, self.placement
+        plan, placement = self.plan, self.placement
         if plan is not None:
-            told = {
+            deprecated = {
                 "backup_id": self.backup_id,
                 "transport": self.transport if self.transport in ("Raw", "Qcow2") else None,
-                "volume_type": placed and placed.volume_type,
-                "availability_zone": placed and placed.availability_zone,
+                "volume_type": placement and placement.volume_type,
+                "availability_zone": placement and placement.availability_zone,
             }
-            plan = plan.model_copy(update=told)
+            plan = plan.model_copy(update=deprecated)
         is_read_back = intents.find(memory, intents.DRILL_IMAGE) or previous.get("drill")  # intents end with the run
         return self.model_copy(update={"plan": plan, "drill": _drill_status(memory) if is_read_back else None})
 
@@ -470,7 +470,7 @@ def _drill_status(memory: RestoreMemory) -> DrillStatus:
 
 
 class RestoreSet(ApiModel):
-    """VolumeRestores that swap their volumes in one restart, once all of them are whole. If one fails, all do."""
+    """VolumeRestores that replace their volumes in one restart, once all are restored. If one fails, all do."""
 
     name: ShortName
     """Name of the set. Use a new name each time."""
@@ -524,15 +524,15 @@ class ClaimTarget(ApiModel):
     volumes are restored. If one restore fails, all of them fail."""
 
     def to_request(self, mappings: Mappings) -> ClaimRequest:
-        """Raises InvalidSpec."""
+        """Convert to the PVC request that the rules use. Raise InvalidSpec for a wrong oldVolume or mapping."""
         if (self.mode is ClaimMode.REPLACE) != (self.old_volume is not None):
             raise InvalidSpec(
                 "spec.target.persistentVolumeClaim: the mode Replace needs oldVolume, and other modes forbid it"
             )
-        if wrong := [each for each in (mappings.storage_class or {}).values() if not is_object_name(each)]:
-            raise InvalidSpec(f"spec.mappings.storageClass: {wrong[0]!r} is not the name of a StorageClass")
-        given = {**self.model_dump(exclude_none=True), "storage_classes": mappings.storage_class or {}}
-        found: ClaimRequest = adapter(ClaimRequest).validate_python(given)
+        if invalid := [each for each in (mappings.storage_class or {}).values() if not is_object_name(each)]:
+            raise InvalidSpec(f"spec.mappings.storageClass: {invalid[0]!r} is not the name of a StorageClass")
+        values = {**self.model_dump(exclude_none=True), "storage_classes": mappings.storage_class or {}}
+        found: ClaimRequest = adapter(ClaimRequest).validate_python(values)
         return found
 
 
@@ -669,12 +669,11 @@ class VolumeRestoreSpec(ApiModel):
     retry_limit: RetryLimit = 3
 
     def to_request(self, backup_id: BackupId, bank_name: str) -> RestoreRequest:
-        """Convert to the request that the rules work with. `backup_id` is empty if `source` has a selector. Raises
-        InvalidSpec."""
+        """Convert to the request that the rules use, or raise InvalidSpec. `backup_id` is empty for a selector."""
         target, bank = self.target, self.source.bank
-        claim = self.target.persistent_volume_claim
+        pvc = self.target.persistent_volume_claim
         selector = None if bank is None or bank.selector is None else bank.selector.to(BackupSelector)
-        if selector and (self.dry_run or (claim and claim.mode is ClaimMode.RESERVE)):
+        if selector and (self.dry_run or (pvc and pvc.mode is ClaimMode.RESERVE)):
             selector = replace(selector, with_history=True)
         return RestoreRequest(
             backup_id=backup_id,
@@ -694,7 +693,7 @@ class VolumeRestoreSpec(ApiModel):
             drill=self.drill,
             salvage=self.salvage,
             standby=self.standby or StandbyMode.AUTO,
-            claim=None if claim is None else claim.to_request(self.mappings),
+            claim=None if pvc is None else pvc.to_request(self.mappings),
             undoes=None if self.source.undo_ref is None else Undone(self.source.undo_ref.name),
             empty_in_bank=None if bank is None or bank.empty_if_none is None else bank.empty_if_none.bank_id,
             cancel=self.cancel,

@@ -1,4 +1,4 @@
-"""A VolumeBackup that stands for a backup which the bank has already. It creates nothing, so it ends in one step."""
+"""Lets a VolumeBackup adopt a backup that is already in the bank. This creates nothing, and takes one step."""
 
 from __future__ import annotations
 
@@ -29,14 +29,15 @@ KEPT_TAGS = (
 
 def with_earlier(seen: BackupObserved, context: TickContext) -> BackupObserved:
     backup_id = known(seen.request.earlier).backup_id
-    if backup_id is None or (about := context.bank.find(backup_id, context.site)) is None:
+    if backup_id is None or (backup := context.bank.find(backup_id, context.site)) is None:
         return seen
     with suppress(DataCorrupt, Unsupported):  # a BankCheck shows a report that cannot be read
         seen = replace(seen, is_earlier_damaged=(context.site, backup_id) in context.bank.damaged_backups())
-    return replace(seen, earlier=about, bank=context.bank.observe(context.site, backup_id))
+    return replace(seen, earlier=backup, bank=context.bank.observe(context.site, backup_id))
 
 
 def adopting(o: BackupObserved) -> Step | None:
+    """Return the next step of an object that adopts a backup, else None. Raise if the adoption is impossible."""
     earlier = o.request.earlier
     if earlier is None or o.memory.backup_id or o.is_ending:
         return None
@@ -62,54 +63,54 @@ def adopting(o: BackupObserved) -> Step | None:
 
 @dataclass(frozen=True, slots=True)
 class Adopt(Step):
-    """Remember the backup as if this object had made it."""
+    """Complete the object with the existing backup that `about` describes, as if the object had created it."""
 
     about: BackupDescription
     ignores_delete: bool
 
     def perform(self, o: BackupObserved, context: TickContext, memory: BackupMemory) -> BackupMemory:
-        about, facts = self.about, o.bank or BankFacts()
+        backup, facts = self.about, o.bank or BankFacts()
         message = (
-            f"no snapshot was taken: this object represents backup {about.backup_id} of {about.snapshot_at:%FT%TZ}"
+            f"no snapshot was taken: this object represents backup {backup.backup_id} of {backup.snapshot_at:%FT%TZ}"
         )
         if self.ignores_delete:
             message += ". Deleting the object keeps it, unless deletionPolicy is set to Retain and then to Delete again"
-        ended_at = min(about.snapshot_at, o.now)
+        ended_at = min(backup.snapshot_at, o.now)
         memory = replace(
             memory,
-            backup_id=about.backup_id,
-            site=about.site,
+            backup_id=backup.backup_id,
+            site=backup.site,
             started_at=ended_at,
             completed_at=ended_at,
-            source=replace(source_of(about), encryption=None),
-            claim=_claim(about, o.identity.namespace),
-            snapshot_taken_at=about.snapshot_at,
-            size_bytes=about.size_bytes,
-            content_hash=about.content_hash,
-            content_format=about.content_format,
+            source=replace(source_of(backup), encryption=None),
+            claim=_claim(backup, o.identity.namespace),
+            snapshot_taken_at=backup.snapshot_at,
+            size_bytes=backup.size_bytes,
+            content_hash=backup.content_hash,
+            content_format=backup.content_format,
             manifest_digest=facts.manifest_digest,
             base_id=facts.base_id,
             locked_until=facts.locked_until,
-            source_tags={name: about.tags[name][:255] for name in KEPT_TAGS if name in about.tags} or None,
-            server_description=None if o.request.server else about.server,
+            source_tags={name: backup.tags[name][:255] for name in KEPT_TAGS if name in backup.tags} or None,
+            server_description=None if o.request.server else backup.server,
             intents=(),
             adopted=True,
-            loss=Loss.of_damage(about.backup_id) if o.is_earlier_damaged else None,
+            loss=Loss.of_damage(backup.backup_id) if o.is_earlier_damaged else None,
             ignores_delete=self.ignores_delete or None,
         )
         return concluded(memory, Outcome(Phase.COMPLETED, ADOPTED, message, o.now, final=True))
 
 
-def _claim(about: BackupDescription, namespace: str) -> ClaimedVolume | None:
-    claim = from_tags(about.tags)
-    if claim is None or about.tags.get(lineage.CLAIM_NAMESPACE_TAG) != namespace:
+def _claim(backup: BackupDescription, namespace: str) -> ClaimedVolume | None:
+    pvc = from_tags(backup.tags)
+    if pvc is None or backup.tags.get(lineage.CLAIM_NAMESPACE_TAG) != namespace:
         return None
-    names = (about.volume_metadata.get(lineage.CSI_PERSISTENT_VOLUME, ""), about.volume_name)
-    return replace(claim, persistent_volume=next(filter(is_object_name, names), "unknown"))
+    names = (backup.volume_metadata.get(lineage.CSI_PERSISTENT_VOLUME, ""), backup.volume_name)
+    return replace(pvc, persistent_volume=next(filter(is_object_name, names), "unknown"))
 
 
 def recorded_conditions(memory: BackupMemory) -> tuple[Condition, ...]:
-    """Together and Consistent, as the tags of an adopted backup have them."""
+    """Return the conditions Together and Consistent from the tags of an adopted backup."""
     tags = memory.source_tags or {}
     return tuple(
         Condition(type_, str(tags[tag] == "true"), ADOPTED, f"as recorded in the bank, in the tag {tag}")

@@ -20,57 +20,56 @@ from cinderbank.runs.steps import DeleteImage, DeleteSecret, Step
 from cinderbank.runs.transport.device import why_no_device
 
 PROVIDERS = frozenset({"luks", "luks2"})
-"""With these the volume contains a LUKS container, which records its own cipher."""
+"""A LUKS container records its own cipher, so it can be decrypted at another site."""
 
 MOST_HEADER_BYTES = 64 << 20
-"""The header of an encryption. Measured on RBD with LUKS1: 2,068,480; LUKS2 has 16 MiB."""
+"""Measured on RBD, a LUKS1 header has 2,068,480 bytes. A LUKS2 header has 16 MiB."""
 
 CLOCKS_APART_SECONDS = 60.0
-"""Glance's clock may be behind ours by this much."""
 
 
 def refuse_source(o: BackupObserved, source: VolumeFacts) -> None:
-    """Raises if this encrypted volume cannot be backed up. Called before anything is created for it."""
-    wanted, asked = o.request.encrypted_volumes, o.request.transport
-    what = f"volume {source.id} is encrypted"
-    if wanted is EncryptedVolumes.REFUSE:
-        message = f"{what}, and spec.encryptedVolumes is Refuse. Set Reencrypt or EscrowKey in a new VolumeBackup"
+    """Raise if this encrypted volume cannot be backed up. Call it before anything is created for the backup."""
+    mode, transport = o.request.encrypted_volumes, o.request.transport
+    prefix = f"volume {source.id} is encrypted"
+    if mode is EncryptedVolumes.REFUSE:
+        message = f"{prefix}, and spec.encryptedVolumes is Refuse. Set Reencrypt or EscrowKey in a new VolumeBackup"
         raise Unsupported(message, reason="EncryptedVolume")
-    if wanted is EncryptedVolumes.REENCRYPT:
+    if mode is EncryptedVolumes.REENCRYPT:
         require_device(o, source)
         if not o.keeps_secrets or source.encryption is None:
-            why = (
+            cause = (
                 "Cinder does not report the type of encryption"
                 if o.keeps_secrets
                 else "the bank is not encrypted, so it would store the plaintext"
             )
             advice = "Use a BackupBank with spec.encryption.keySecretRef"
-            raise InvalidSpec(f"{what}, and {why}. {advice}", reason="EncryptedVolume")
+            raise InvalidSpec(f"{prefix}, and {cause}. {advice}", reason="EncryptedVolume")
         return
     if not o.keeps_secrets:
         raise InvalidSpec(
-            f"{what}, and spec.encryptedVolumes: EscrowKey would store its key unencrypted, because "
+            f"{prefix}, and spec.encryptedVolumes: EscrowKey would store its key unencrypted, because "
             "the bank has no encryption. Set spec.encryption.keySecretRef of the BackupBank, or use another "
             "bank",
             reason="EscrowNeedsEncryptedBank",
         )
-    if asked.is_sparse or asked is Transport.DEVICE:
+    if transport.is_sparse or transport is Transport.DEVICE:
         raise InvalidSpec(
-            f"{what}, and spec.transport is {asked}: Cinder copies an encrypted volume only into a raw image. Set "
+            f"{prefix}, and spec.transport is {transport}: Cinder copies an encrypted volume only into a raw image. Set "
             "Raw or Auto in a new VolumeBackup",
             reason="EncryptedNeedsRaw",
         )
     if source.encryption is None or source.encryption.provider not in PROVIDERS:
         provider = "" if source.encryption is None else source.encryption.provider[:60]
         raise Unsupported(
-            f'{what} by the provider "{provider}"; only volumes encrypted by {" and ".join(sorted(PROVIDERS))} '
+            f'{prefix} by the provider "{provider}"; only volumes encrypted by {" and ".join(sorted(PROVIDERS))} '
             "can be decrypted at another site. Back it up from inside a server",
             reason="EncryptionUnsupported",
         )
 
 
 def require_device(o: BackupObserved, source: VolumeFacts) -> None:
-    """Raises unless the encrypted volume can be read as a device."""
+    """Raise Unsupported unless the encrypted volume can be read as a device."""
     if not o.can_attach:
         raise Unsupported(
             f"volume {source.id} is encrypted, and only the Device transport can read its plaintext:"
@@ -81,7 +80,7 @@ def require_device(o: BackupObserved, source: VolumeFacts) -> None:
 
 
 def refuse_upload(o: BackupObserved, volume: VolumeFacts) -> None:
-    """Raises if the temporary volume is encrypted and the source was not. Its image would come with a copy of the key,
+    """Raise if the temporary volume is encrypted and the source was not. Its image would come with a copy of the key,
     which stays in the key manager when the image is deleted."""
     if not volume.encrypted or known(o.memory.source).encryption is not None:
         return
@@ -94,38 +93,36 @@ def refuse_upload(o: BackupObserved, volume: VolumeFacts) -> None:
 
 
 def key_first(o: BackupObserved, step: Step) -> Step:
-    """The step, unless it deletes an image of an encrypted volume: then first delete the copy of the key that belongs
-    to the image.
+    """Return `step`, unless it deletes an image that still owns a copy of the volume's key: then delete the copy first.
 
-    Glance should delete that key, but cannot with the token of an application credential: castellan requests another
+    Glance should delete the copy, but cannot with the token of an application credential: castellan requests another
     token with it, which Keystone refuses (measured, glance 33).
 
-    Deleting the wrong key would destroy a volume. So only a key is deleted that Glance itself would delete, never the
-    volume's own one, and only if our image names it at this moment: a status can be forged. Our image is the one whose
-    id Cinder returned: anyone who may create images, but not delete secrets, can give an image our name.
+    Deleting the wrong key would destroy a volume, and a status can be forged. So we delete only a key that Glance
+    itself would delete and that our image names right now, never the volume's own key. Our image is identified by the
+    ID that Cinder returned, because anyone who may create images, but not delete secrets, can give an image our name.
     """
     if not isinstance(step, DeleteImage):
         return step
     image = next((each for each in o.images if each.id == step.resource_id), None)
-    made = intents.find(o.memory, intents.IMAGE)
-    if image is None or made is None or made.resource_id != image.id:
+    intent = intents.find(o.memory, intents.IMAGE)
+    if image is None or intent is None or intent.resource_id != image.id:
         return step
     key_id = _key_to_delete(image, o.memory)
     return step if key_id is None or _is_deleted(key_id, o.memory) else DeleteSecret(key_id)
 
 
 def own_image_ids(images: Sequence[ImageFacts], memory: Memory) -> list[ImageId]:
-    """Ids of the images with our name that the upload may have created, if its answer was lost. For an encrypted
-    volume, images that are older than the request are excluded, because a key is deleted with the image; see
-    key_first."""
-    asked = intents.find(memory, intents.IMAGE)
-    if asked is None or memory.source is None or memory.source.encryption is None:
+    """Return the IDs of the images that our upload may have created, even if its response was lost. For an encrypted
+    volume, exclude images older than the request, because a key is deleted with the image (`delete_key_first`)."""
+    intent = intents.find(memory, intents.IMAGE)
+    if intent is None or memory.source is None or memory.source.encryption is None:
         return [image.id for image in images]
-    since = asked.at - timedelta(seconds=CLOCKS_APART_SECONDS)
+    since = intent.at - timedelta(seconds=CLOCKS_APART_SECONDS)
     return [
         image.id
         for image in images
-        if image.id == asked.resource_id or (image.created_at is not None and image.created_at >= since)
+        if image.id == intent.resource_id or (image.created_at is not None and image.created_at >= since)
     ]
 
 

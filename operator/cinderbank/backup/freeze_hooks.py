@@ -2,9 +2,9 @@
 
     FindPods ─► Freeze: check all Pods ─► Freeze: each hook in turn ─► (snapshots) ─► EndSnapshots ─► Thaw
 
-The long waits come first, while nothing is frozen and `SetMemory.targets` is empty. Once a container may be frozen, one
-that does not take part is given up within seconds. A back-off of the leader's own backup must not delay a thaw, so only
-FindPods is an Effect.
+The long waits come first, while nothing is frozen and `SetMemory.targets` is empty. Once any container may be frozen,
+the leader waits only seconds for an unresponsive one. A back-off of the leader's own backup must not delay a thaw, so
+only FindPods is an Effect.
 """
 
 from __future__ import annotations
@@ -22,15 +22,15 @@ from cinderbank.runs.state import Memory, known
 from cinderbank.runs.steps import Effect, Step, Wait
 
 MISSING_POD = timedelta(minutes=2)
-"""How long a Pod that cannot take part is waited for while nothing is frozen. It may just be restarting."""
+"""How long to wait for a Pod that cannot run the hook, while nothing is frozen. It may just be restarting."""
 SILENT_POD = timedelta(seconds=15)
-"""How long a container that does not answer may keep the others frozen."""
+"""How long an unresponsive container may keep the others frozen."""
 BUSY_POD = timedelta(seconds=30)
-"""The same for one that another set has frozen since the check."""
+"""How long a container that another set has frozen since the check may keep the others frozen."""
 SLOW_ANSWER = timedelta(seconds=30)
 """Added to the time limits of a hook, which the container itself enforces."""
 SHARE_OF_FREEZE = 0.8
-"""The leader thaws after this share of maxFreeze, so that one slow snapshot does not spoil the others."""
+"""The leader thaws after this fraction of maxFreeze, so that one slow snapshot does not invalidate the others."""
 ASK_SECONDS = 0.25
 CHECK_SECONDS = 3.0
 BACK_OFF_SECONDS = 1.0
@@ -49,7 +49,7 @@ class _Reply:
 
     @property
     def is_silent(self) -> bool:
-        """True if it is waited for, and not because its command runs."""
+        """True if the hook is pending because of an obstacle, such as no response, and not a running command."""
         return not self.answer.is_over and self.answer.problem is not None
 
     @property
@@ -60,7 +60,7 @@ class _Reply:
 
 @dataclass(frozen=True, slots=True)
 class FindPods(Effect):
-    """Become the leader. The containers are in the status before a hook runs in them."""
+    """Become the leader and check the Pods. The containers are recorded in the status before a hook runs in them."""
 
     state: SetMemory
 
@@ -70,7 +70,7 @@ class FindPods(Effect):
 
 @dataclass(frozen=True, slots=True)
 class Freeze(Wait):
-    """Check the Pods until all can take part. Then ask the containers of the next hook to freeze, until all have."""
+    """Check the Pods until all can run their hooks. Then run `before` in the containers, one hook after another."""
 
     @classmethod
     def of(cls, state: SetMemory) -> Freeze:
@@ -88,7 +88,7 @@ class Freeze(Wait):
         if not state.hooks_done and not state.waiting_for and {each.answer for each in replies} == {BUSY}:
             return replace(memory, set=_waiting(_checking(o, state), replies))  # another set was faster
         state = _with_silence(state, any(each.is_silent for each in replies), o.now)
-        silence = _silence(state, context.clock.now())  # a request without an answer takes seconds
+        silence = _silence(state, context.clock.now())  # a request that gets no response takes seconds
         pending = [
             each
             for each in _pending(o, state, replies)
@@ -104,7 +104,7 @@ class Freeze(Wait):
 
 @dataclass(frozen=True, slots=True)
 class EndSnapshots(Step):
-    """Remember whose snapshots are taken, and look for Pods that have started since the check: they were not frozen."""
+    """Record which members have their snapshots, and report Pods that started after the check and were not frozen."""
 
     state: SetMemory
 
@@ -116,7 +116,7 @@ class EndSnapshots(Step):
         state, replies = self.state, []
         for hook in o.request.set.hooks:
             if state.problem is not None and hook.on_error is OnError.CONTINUE:
-                continue  # it could change nothing
+                continue  # another non-fatal problem would not change the result
             try:
                 new = [each for each in context.hooks.targets(hook) if each not in state.targets]
                 replies += [_Reply(hook, each, Answer(True, _LEFT_OUT)) for each in new]
@@ -130,7 +130,7 @@ class EndSnapshots(Step):
 
 @dataclass(frozen=True, slots=True)
 class Thaw(Wait):
-    """Ask the containers to thaw, the last hook first. One that cannot be reached does not delay the others."""
+    """Run `after` in the containers, the last hook first. An unreachable container does not delay the others."""
 
     @classmethod
     def of(cls, state: SetMemory) -> Thaw:
@@ -143,33 +143,33 @@ class Thaw(Wait):
             targets = _targets(state, hook)
             replies = _replies(hook, targets, context.hooks.thaw(state.leader, hook, targets))
             pending += _pending(o, state, replies)
-            over = {each.target: each for each in replies if each not in pending}
-            state = _with_problems(state, [*over.values()])
-            state = replace(state, targets=tuple(each for each in state.targets if each not in over))
+            finished = {each.target: each for each in replies if each not in pending}
+            state = _with_problems(state, [*finished.values()])
+            state = replace(state, targets=tuple(each for each in state.targets if each not in finished))
             if not all(each.is_silent for each in pending):
                 break
         return replace(memory, set=_waiting(state, pending) if state.targets else thawing(o, state))
 
 
 def holds_freeze(memory: Memory) -> bool:
-    """True for a leader that may have frozen a container. Neither cloud nor bank may keep it from the thaw."""
+    """Return True for a leader that may have frozen a container. No cloud or bank outage may delay its thaw."""
     state = memory.set if isinstance(memory, BackupMemory) else None
     return state is not None and state.leader == memory.backup_id and bool(state.targets)
 
 
 def longest_wait_seconds(memory: BackupMemory, now: datetime) -> float:
-    """How long the next tick may be put off. The application must not wait for the end of a back-off."""
+    """Return the limit for the delay of the next reconciliation. A frozen application must not wait for a back-off."""
     is_urgent = memory.failures and holds_freeze(memory) and now <= known(memory.set).deadline + SLOW_ANSWER
     return BACK_OFF_SECONDS if is_urgent else math.inf
 
 
 def awaited_hook(state: SetMemory | None) -> str:
-    """The end of a message, which names the hook and the Pod that this leader waits for. Empty if there is none."""
+    """Return a message suffix that names the hook and the Pod that the leader waits for, or an empty string."""
     return f"; waiting for {state.waiting_for}" if state is not None and state.waiting_for else ""
 
 
 def thawing(o: BackupObserved, state: SetMemory) -> SetMemory:
-    """The state in which the hooks that may have begun are undone, or what follows that."""
+    """Return the state that thaws every hook that may have started, or WaitingForRun if nothing is left to thaw."""
     begun = known(o.request.set).hooks[: state.hooks_done + 1]
     state = replace(state, targets=tuple(each for hook in begun for each in _targets(state, hook)))
     if not state.targets:
@@ -179,7 +179,7 @@ def thawing(o: BackupObserved, state: SetMemory) -> SetMemory:
 
 
 def _checking(o: BackupObserved, state: SetMemory) -> SetMemory:
-    """The state in which the Pods are checked. Its deadline leaves time for the freeze of another set."""
+    """Return the state in which the Pods are checked. Its deadline leaves time for the freeze of another set."""
     limit = max([MISSING_POD, *(each.timeout + each.max_freeze for each in known(o.request.set).hooks)])
     return _enter(replace(state, targets=(), problem=None), Stage.FREEZING, o.now + limit + SLOW_ANSWER)
 
@@ -189,10 +189,8 @@ def _is_checking(state: SetMemory) -> bool:
 
 
 def _check(o: BackupObserved, pods: Hooks, state: SetMemory) -> SetMemory:
-    """Moves on when each Pod of each hook can take part, or is given up. They are listed anew each time.
-
-    A Pending Pod is waited for, because its start would invalidate the freeze. If it stays Pending, that is no problem.
-    """
+    """List and check the Pods of all hooks, and return the next state: wait, start to freeze, or end on a fatal
+    problem. Wait a while for a Pending Pod, whose start would invalidate the freeze. If it stays Pending, ignore it."""
     replies: list[_Reply] = []
     starting: list[_Reply] = []
     for hook in known(o.request.set).hooks:
@@ -204,19 +202,19 @@ def _check(o: BackupObserved, pods: Hooks, state: SetMemory) -> SetMemory:
         except CinderbankError as error:
             replies.append(_not_found(hook, error))
     state = _with_silence(state, any(each.is_silent and each.answer != BUSY for each in replies + starting), o.now)
-    is_patient = _silence(state, o.now) <= MISSING_POD
-    pending = [each for each in _pending(o, state, replies + starting) if is_patient or each.answer == BUSY]
+    may_wait = _silence(state, o.now) <= MISSING_POD
+    pending = [each for each in _pending(o, state, replies + starting) if may_wait or each.answer == BUSY]
     decided = _with_problems(state, [each for each in replies if each not in pending])
     if _has_failed(decided):
         return thawing(o, decided)
     if pending:
         return _waiting(state, pending)
-    able = tuple(known(each.target) for each in replies if each.answer.problem is None)
-    return _freezing(o, replace(decided, targets=able))
+    ready_targets = tuple(known(each.target) for each in replies if each.answer.problem is None)
+    return _freezing(o, replace(decided, targets=ready_targets))
 
 
 def _freezing(o: BackupObserved, state: SetMemory) -> SetMemory:
-    """The state in which the next hook runs, or what follows the last one."""
+    """Return the state in which the next hook freezes its containers, or Snapshotting after the last hook."""
     hooks = known(o.request.set).hooks
     if state.targets and state.hooks_done < len(hooks):
         hook = hooks[state.hooks_done]
@@ -233,8 +231,8 @@ def _targets(state: SetMemory, hook: Hook) -> list[Target]:
     return [each for each in state.targets if each.hook == hook.name]
 
 
-def _replies(hook: Hook, targets: Sequence[Target], answers: Sequence[Answer]) -> list[_Reply]:
-    return [_Reply(hook, target, answer) for target, answer in zip(targets, answers, strict=True)]
+def _replies(hook: Hook, targets: Sequence[Target], responses: Sequence[Answer]) -> list[_Reply]:
+    return [_Reply(hook, target, response) for target, response in zip(targets, responses, strict=True)]
 
 
 def _not_found(hook: Hook, error: CinderbankError) -> _Reply:
@@ -256,8 +254,8 @@ def _silence(state: SetMemory, now: datetime) -> timedelta:
 def _waiting(state: SetMemory, pending: Sequence[_Reply]) -> SetMemory:
     first = max(pending, key=lambda each: each.is_silent)
     more = f" (and {len(pending) - 1} more)" if len(pending) > 1 else ""
-    why = "" if first.answer.problem is None else f": {first.answer.problem.message}"
-    return replace(state, waiting_for=f"{first.place}{more}{why}")
+    cause = "" if first.answer.problem is None else f": {first.answer.problem.message}"
+    return replace(state, waiting_for=f"{first.place}{more}{cause}")
 
 
 def _has_failed(state: SetMemory) -> bool:
@@ -265,8 +263,8 @@ def _has_failed(state: SetMemory) -> bool:
 
 
 def _with_problems(state: SetMemory, replies: Sequence[_Reply]) -> SetMemory:
-    """Records what went wrong in containers that are not waited for any more. The first problem gives the reason. Later
-    ones are added, because one may say that something is still frozen."""
+    """Return the state with the problems of `replies`, which have finished or timed out. The first problem sets the
+    reason. Later messages are appended, because they may report that something is still frozen."""
     for each in replies:
         if each.answer == Answer(True):
             continue

@@ -1,13 +1,13 @@
-"""What a backup needs of the quota, and what it does if waiting for other runs does not help.
+"""Reserves quota for a backup, and decides what happens if waiting for other runs does not help.
 
-It asks twice: before it begins, and before its temporary volume. Then the member of a set takes its turn, and any backup
-notices what a stranger has taken meanwhile.
+A backup requests quota before it begins, and again before it creates its temporary volume. The second request queues
+the members of a set for their volumes, and detects quota that others have used up in the meantime.
 
 | the quota is too small, and the backup | it |
 |---|---|
-| holds nothing | is Stalled, and fails after PATIENCE |
+| holds nothing | is Stalled, and fails after `QUOTA_TIMEOUT` |
 | holds a snapshot that it can take again | deletes it, which may let another backup end, and begins again |
-| holds the snapshot of a set, or one from which data may be stored | is Stalled, and fails after PATIENCE_WITH_SNAPSHOT |
+| holds the snapshot of a set, or one from which data may be stored | is Stalled, and fails after `QUOTA_TIMEOUT_WITH_SNAPSHOT` |
 """
 
 from __future__ import annotations
@@ -39,26 +39,26 @@ from cinderbank.runs.steps import DeleteSnapshot, Step, TickContext
 
 PATIENCE = timedelta(hours=1)
 PATIENCE_WITH_SNAPSHOT = timedelta(minutes=15)
-"""Shorter, so that those that wait for the quota of this snapshot outlast it."""
+"""Shorter, so that the snapshot's quota is freed before the backups that wait for it time out."""
 GIVE_BACK = "give-back"
-"""An intent: `tries` counts the snapshots that were given back; `seen` once the last one is gone."""
+"""An intent whose `tries` counts the snapshots deleted to free quota. It is `seen` once the last one is gone."""
 
 
 def backup_standing(request: BackupRequest, memory: BackupMemory, now: datetime) -> Standing:
-    source, state = known(memory.source), memory.set
+    source, set_state = known(memory.source), memory.set
     snapshot = Part.NONE if request.snapshot_id else part_of(memory, intents.SNAPSHOT, Part.WANTED)
     volume = part_of(memory, intents.VOLUME, Part.NONE if memory.transport is Transport.CEPH else Part.LATER)
     need = Need(source.size_gib, source.volume_type, snapshot, volume)
     if _is_giving_back(memory):
         need = replace(need, snapshot=Part.LEAVING, volume=Part.NONE)
-    standing = replace(standing_of(need, memory, now), backup_id=memory.backup_id or "")
-    if state is None or not state.leader or state.stage is Stage.DONE:
-        return standing
-    return replace(standing, leads=state.members)
+    state = replace(standing_of(need, memory, now), backup_id=memory.backup_id or "")
+    if set_state is None or not set_state.leader or set_state.stage is Stage.DONE:
+        return state
+    return replace(state, leads=set_state.members)
 
 
 def backup_standings(request: BackupRequest, memory: BackupMemory, now: datetime, project: str) -> dict[str, Standing]:
-    """By project. Empty before the volume is found, and after the end."""
+    """Return the backup's quota state by project. It is empty before the volume is found, and after the end."""
     if memory.source is None or memory.is_final:
         return {}
     return by_project(backup_standing(request, memory, now), memory, project)
@@ -68,28 +68,28 @@ def with_quota_to_begin(seen: BackupObserved, context: TickContext) -> BackupObs
     request, memory = seen.request, seen.memory
     if memory.source is None or intents.has_created(memory):
         return seen
-    standing = backup_standing(request, memory, seen.now)
+    state = backup_standing(request, memory, seen.now)
     if request.snapshot_id is not None and memory.snapshot_taken_at is None:
         seen = replace(seen, given=context.cinder.find_snapshot(request.snapshot_id))
     if seen.given is not None:  # the volume may have grown since
-        standing = replace(standing, need=replace(standing.need, size_gib=seen.given.size_gib))
-    return with_quota(seen, context, standing, may_try=intents.find(memory, GIVE_BACK) is None)
+        state = replace(state, need=replace(state.need, size_gib=seen.given.size_gib))
+    return with_quota(seen, context, state, may_try=intents.find(memory, GIVE_BACK) is None)
 
 
 def with_quota_for(step: Step, seen: BackupObserved, context: TickContext) -> BackupObserved:
-    """Asks for the quota that this step would take."""
+    """Reserve the quota that `step` would use. Return the observation, with a `shortage` if that is not possible."""
     if seen.memory.source is None:
         return seen
-    standing = backup_standing(seen.request, seen.memory, seen.now)
+    state = backup_standing(seen.request, seen.memory, seen.now)
     if not isinstance(step, CreateVolume):
-        return with_quota_of_nodes(seen, context, standing, step)
+        return with_quota_of_nodes(seen, context, state, step)
     snapshot = Part.NONE if seen.request.snapshot_id else Part.HELD
-    need = replace(standing.need, size_gib=step.snapshot.size_gib, snapshot=snapshot, volume=Part.LATER)
-    return with_quota(seen, context, replace(standing, need=need))
+    need = replace(state.need, size_gib=step.snapshot.size_gib, snapshot=snapshot, volume=Part.LATER)
+    return with_quota(seen, context, replace(state, need=need))
 
 
 def quota_step(o: BackupObserved, delete_snapshots: Callable[[BackupObserved], Step | None]) -> Step | None:
-    """See the table above. None if nothing is short. Raises why the backup fails."""
+    """Return the step that handles a quota shortage, or None if there is none. Raise if it has lasted too long."""
     if _is_giving_back(o.memory):
         return delete_snapshots(o) or BeginAgain()
     if o.shortage is None:
@@ -106,7 +106,7 @@ def quota_step(o: BackupObserved, delete_snapshots: Callable[[BackupObserved], S
 
 
 def _end_if_refused(memory: BackupMemory) -> None:
-    """A quota that the cloud does not show must not keep a backup from ending either."""
+    """Raise if Cinder keeps refusing the first resource, so that a hidden quota cannot block a backup for ever."""
     error = memory.last_error
     is_refused = error is not None and error.reason == OverQuota.default_reason and memory.failures >= REFUSED_TRIES
     if is_refused and not intents.has_created(memory):
@@ -118,7 +118,7 @@ def _is_giving_back(memory: BackupMemory) -> bool:
 
 
 def _can_begin_again(o: BackupObserved) -> bool:
-    """False if anything was, or may still be, made of this snapshot: a later one has other data."""
+    """Return True if retries remain and nothing was, or may be, made from the snapshot: a new one has other data."""
     memory = o.memory
     return not (
         (memory.set is not None and memory.backup_id in memory.set.taken)
@@ -132,7 +132,7 @@ def _can_begin_again(o: BackupObserved) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class GiveBack(Step):
-    """Remember that the snapshot is to be deleted, and not to be used any more."""
+    """Mark the snapshot for deletion, to free its quota. `why` describes the shortage."""
 
     intent = GIVE_BACK
     why: str
@@ -147,7 +147,7 @@ class GiveBack(Step):
 
 @dataclass(frozen=True, slots=True)
 class BeginAgain(Step):
-    """Forget the snapshot that was given back."""
+    """Forget the snapshot that was deleted to free quota, so that a new one is taken."""
 
     def perform(self, o: BackupObserved, context: TickContext, memory: BackupMemory) -> BackupMemory:
         for step in (intents.SNAPSHOT, intents.VOLUME, DeleteSnapshot.intent, TOO_SMALL_SINCE):

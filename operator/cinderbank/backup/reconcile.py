@@ -1,4 +1,4 @@
-"""What a backup observes in each tick, and how its phase, conditions and progress are derived."""
+"""What a backup observes in each reconciliation, and how its phase, conditions and progress are derived."""
 
 from __future__ import annotations
 
@@ -42,11 +42,8 @@ from cinderbank.runs.transport.glance import failed_uploads, may_have_image
 
 
 def observe(seen: BackupObserved, context: TickContext) -> BackupObserved:
-    """Observe everything that the present state needs. Volumes are read before images; see Observed.
-
-    Raises what the ports raise. During clean-up an unreadable bank is tolerated, so that the cloud can still be
-    cleaned.
-    """
+    """Return the observation with all that the rules need now. Read volumes before images (see `RunObserved`). Errors
+    propagate, except that a clean-up tolerates an unreadable bank, so that the cloud can still be cleaned."""
     identity, request, memory = seen.identity, seen.request, seen.memory
     has_ended = memory.is_final and not intents.has_lost(memory)
     if has_ended or (identity.deleting and not identity.has_finalizer):
@@ -68,80 +65,78 @@ def observe(seen: BackupObserved, context: TickContext) -> BackupObserved:
 
 
 def has_turn(memory: BackupMemory) -> bool:
-    """True if the backup has left the queue for good. The member of a set waits there with its snapshot."""
+    """Return True if the backup has left the run queue for good. A set member queues after it has its snapshot."""
     return intents.has_created(memory) and (memory.set is None or intents.find(memory, intents.SESSION) is not None)
 
 
-def _with_own_snapshot(seen: BackupObserved, context: TickContext, backup_id: BackupId) -> BackupObserved:
-    """Adds what the member of a set needs to take its snapshot. In other stages nothing is read: a cloud that is down
-    must not delay a thaw."""
-    if seen.memory.snapshot_taken_at is not None or not is_snapshotting(seen):
-        return seen
-    if intents.find(seen.memory, intents.SNAPSHOT):
-        seen = replace(seen, snapshots=context.cinder.snapshots_tagged(intents.BACKUP_TAG, backup_id))
-    if not seen.snapshots:
-        seen = _with_source(seen, context)
-    seen = _with_source_for_deletion(seen, context)
-    return replace(seen, messages=messages_about(_suspects(seen), seen.memory, context.cinder))
+def _with_own_snapshot(o: BackupObserved, context: TickContext, backup_id: BackupId) -> BackupObserved:
+    """Add what a member needs for its snapshot. Read nothing in other stages, so that no outage delays a thaw."""
+    if o.memory.snapshot_taken_at is not None or not is_snapshotting(o):
+        return o
+    if intents.find(o.memory, intents.SNAPSHOT):
+        o = replace(o, snapshots=context.cinder.snapshots_tagged(intents.BACKUP_TAG, backup_id))
+    if not o.snapshots:
+        o = _with_source(o, context)
+    o = _with_source_for_deletion(o, context)
+    return replace(o, messages=messages_about(_suspects(o), o.memory, context.cinder))
 
 
-def _with_resources(
-    seen: BackupObserved, context: TickContext, backup_id: BackupId, *, cleaning: bool
-) -> BackupObserved:
-    memory = seen.memory
+def _with_resources(o: BackupObserved, context: TickContext, backup_id: BackupId, *, cleaning: bool) -> BackupObserved:
+    """Add the queue position, job, cloud resources and bank state, and reserve the quota for the next step."""
+    memory = o.memory
     if not cleaning and not has_turn(memory):
-        seen = with_turn(seen, context, with_quota_to_begin)
-    if (seen.no_room or seen.shortage) and memory.source is not None and not intents.find(memory, intents.SESSION):
-        return seen  # thousands may wait, so that must cost no request
-    seen = if_readable(seen, lambda o: replace(o, transfer=context.transfers.observe()))
+        o = with_turn(o, context, with_quota_to_begin)
+    if (o.no_room or o.shortage) and memory.source is not None and not intents.find(memory, intents.SESSION):
+        return o  # thousands of backups may wait, so waiting must cost no request
+    o = if_readable(o, lambda it: replace(it, transfer=context.transfers.observe()))
     tag = (intents.BACKUP_TAG, backup_id)
-    # Nothing exists before its intent. Not asking for it saves a sixth of all requests to the cloud.
+    # A resource cannot exist before its intent. Skipping these listings saves a sixth of all cloud requests.
     if cleaning or intents.find(memory, intents.VOLUME):
-        seen = if_readable(seen, lambda o: replace(o, volumes=context.cinder.volumes_tagged(*tag)), "volume")
-        seen = if_readable(seen, lambda o: with_device(o, context, *tag), "volume")
-    needs_snapshot = intents.find(memory, intents.SNAPSHOT) and not ceph.job_has_snapshot(seen)
-    if (cleaning or needs_snapshot) and not _snapshot_rests(seen):
-        seen = if_readable(seen, lambda o: replace(o, snapshots=context.cinder.snapshots_tagged(*tag)), "snapshot")
-        seen = _with_source_for_deletion(seen, context)
+        o = if_readable(o, lambda it: replace(it, volumes=context.cinder.volumes_tagged(*tag)), "volume")
+        o = if_readable(o, lambda it: with_device(it, context, *tag), "volume")
+    needs_snapshot = intents.find(memory, intents.SNAPSHOT) and not ceph.job_has_snapshot(o)
+    if (cleaning or needs_snapshot) and not _snapshot_rests(o):
+        o = if_readable(o, lambda it: replace(it, snapshots=context.cinder.snapshots_tagged(*tag)), "snapshot")
+        o = _with_source_for_deletion(o, context)
     if intents.find(memory, intents.IMAGE) or (cleaning and may_have_image(memory)):
         name = intents.image_name(backup_id)
-        seen = if_readable(seen, lambda o: replace(o, images=context.glance.images_named(name)), "image")
-    if is_committed(memory) and seen.device is not None:
-        return seen  # it waits until the device is gone, and the bank has nothing new meanwhile
-    seen = _with_bank(seen, context, backup_id, tolerant=cleaning)
+        o = if_readable(o, lambda it: replace(it, images=context.glance.images_named(name)), "image")
+    if is_committed(memory) and o.device is not None:
+        return o  # the backup only waits for the detachment, and the bank does not change meanwhile
+    o = _with_bank(o, context, backup_id, tolerant=cleaning)
     if cleaning:
-        return seen
-    seen = _with_transports(seen, context)
-    no_snapshot = first_usable(seen.snapshots, USELESS_SNAPSHOT) is None
+        return o
+    o = _with_transports(o, context)
+    no_snapshot = first_usable(o.snapshots, USELESS_SNAPSHOT) is None
     if memory.source is None or (memory.snapshot_taken_at is None and no_snapshot):
-        seen = _with_source(seen, context)
-    if seen.given is None and not seen.volumes:
-        seen = _with_given(seen, context)
-    seen = with_updated_memory(replace(seen, messages=messages_about(_suspects(seen), memory, context.cinder)))
-    return with_quota_for(next_step(seen), seen, context)
+        o = _with_source(o, context)
+    if o.given is None and not o.volumes:
+        o = _with_given(o, context)
+    o = with_updated_memory(replace(o, messages=messages_about(_suspects(o), memory, context.cinder)))
+    return with_quota_for(next_step(o), o, context)
 
 
-def _with_source_for_deletion(seen: BackupObserved, context: TickContext) -> BackupObserved:
-    """Adds the source volume if a snapshot is about to be deleted; see `wait_before_deletion`."""
-    for snapshot in seen.snapshots:
-        if snapshot.status == "error" or (seen.is_ending and snapshot.status == "available"):
+def _with_source_for_deletion(o: BackupObserved, context: TickContext) -> BackupObserved:
+    """Add the source volume if a snapshot is about to be deleted; see `wait_before_deletion`."""
+    for snapshot in o.snapshots:
+        if snapshot.status == "error" or (o.is_ending and snapshot.status == "available"):
             with suppress(CinderbankError):  # a cleanup does not depend on the source
-                return replace(seen, source=context.cinder.find_volume(snapshot.volume_id))
-    return seen
+                return replace(o, source=context.cinder.find_volume(snapshot.volume_id))
+    return o
 
 
-def _with_transports(seen: BackupObserved, context: TickContext) -> BackupObserved:
-    memory = seen.memory
-    if memory.transport is None and memory.source is not None and seen.bank is not None and seen.bank.intent:
+def _with_transports(o: BackupObserved, context: TickContext) -> BackupObserved:
+    memory = o.memory
+    if memory.transport is None and memory.source is not None and o.bank is not None and o.bank.intent:
         for transport in TRANSPORTS:
-            seen = transport.observe(seen, context)
+            o = transport.observe(o, context)
     if memory.transport is ceph.NAME and memory.source is not None:
-        seen = ceph.observe_for_job(seen, context)
-    return seen
+        o = ceph.observe_for_job(o, context)
+    return o
 
 
 def _snapshot_rests(o: BackupObserved) -> bool:
-    """True while no rule needs the snapshot: its volume exists, and is deleted before it."""
+    """Return True while no rule needs to see the snapshot, because its clone exists and must be deleted first."""
     return bool(o.volumes) and o.memory.snapshot_taken_at is not None and cleaning_seconds(o) < IN_ORDER_SECONDS
 
 
@@ -149,99 +144,101 @@ def is_committed(memory: Memory) -> bool:
     return memory.outcome is not None and memory.outcome.phase is Phase.COMPLETED
 
 
-def _with_given(seen: BackupObserved, context: TickContext) -> BackupObserved:
-    if seen.request.snapshot_id is None:
-        return seen
-    return replace(seen, given=context.cinder.find_snapshot(seen.request.snapshot_id))
+def _with_given(o: BackupObserved, context: TickContext) -> BackupObserved:
+    if o.request.snapshot_id is None:
+        return o
+    return replace(o, given=context.cinder.find_snapshot(o.request.snapshot_id))
 
 
-def _with_source(seen: BackupObserved, context: TickContext) -> BackupObserved:
-    seen = _with_subject(_found_source(seen, context), context)
-    source = seen.source
-    if source is None or seen.memory.source is not None:
-        return seen
-    seen = ceph.observe(seen, context)
-    if not source.encrypted or seen.request.encrypted_volumes is EncryptedVolumes.REFUSE:
-        return seen
-    seen = replace(seen, keeps_secrets=context.bank.keeps_secrets())
+def _with_source(o: BackupObserved, context: TickContext) -> BackupObserved:
+    """Add the source volume. Until it is pinned, also add its PVC or server, Ceph access and encryption."""
+    o = _with_subject(_found_source(o, context), context)
+    source = o.source
+    if source is None or o.memory.source is not None:
+        return o
+    o = ceph.observe(o, context)
+    if not source.encrypted or o.request.encrypted_volumes is EncryptedVolumes.REFUSE:
+        return o
+    o = replace(o, keeps_secrets=context.bank.keeps_secrets())
     encryption = context.cinder.volume_encryption(source.id)
-    if seen.request.encrypted_volumes is EncryptedVolumes.REENCRYPT:
-        seen = with_check(seen, context, source.availability_zone, is_needed=True, is_encrypted=True)
-    elif encryption is not None and seen.keeps_secrets:
+    if o.request.encrypted_volumes is EncryptedVolumes.REENCRYPT:
+        o = with_check(o, context, source.availability_zone, is_needed=True, is_encrypted=True)
+    elif encryption is not None and o.keeps_secrets:
         # Check that the key can be read before anything is created.
         context.key_manager.read_secret(encryption.key_id)
-    return replace(seen, source=replace(source, encryption=encryption))
+    return replace(o, source=replace(source, encryption=encryption))
 
 
-def _with_subject(seen: BackupObserved, context: TickContext) -> BackupObserved:
-    """Adds the claim or the server, in the tick that pins the source."""
-    if seen.source is None or seen.memory.source is not None or not seen.identity.has_finalizer:
-        return seen
-    if seen.claim is not None and seen.claim_volume is not None:
-        return replace(seen, subject=of_claim(seen.claim, seen.claim_volume))
-    return replace(seen, subject=of_volume(seen.source, seen.identity, context, with_server=not seen.request.server))
+def _with_subject(o: BackupObserved, context: TickContext) -> BackupObserved:
+    """Add the PVC or server of the source volume, but only in the reconciliation that pins the source."""
+    if o.source is None or o.memory.source is not None or not o.identity.has_finalizer:
+        return o
+    if o.claim is not None and o.claim_volume is not None:
+        return replace(o, subject=of_claim(o.claim, o.claim_volume))
+    return replace(o, subject=of_volume(o.source, o.identity, context, with_server=not o.request.server))
 
 
-def _found_source(seen: BackupObserved, context: TickContext) -> BackupObserved:
-    pinned = seen.memory.source.id if seen.memory.source is not None else seen.request.volume_id
-    if pinned is None and seen.request.snapshot_id is not None:
-        seen = _with_given(seen, context)
-        pinned = None if seen.given is None else seen.given.volume_id
-        return seen if pinned is None else replace(seen, source=context.cinder.find_volume(pinned))
-    if pinned is not None:
-        return replace(seen, source=context.cinder.find_volume(pinned))
-    if seen.request.claim_name is not None:
-        return _with_claim(seen, context, seen.request.claim_name)
-    volumes = context.cinder.volumes_named(seen.request.volume_name or "")
+def _found_source(o: BackupObserved, context: TickContext) -> BackupObserved:
+    volume_id = o.memory.source.id if o.memory.source is not None else o.request.volume_id
+    if volume_id is None and o.request.snapshot_id is not None:
+        o = _with_given(o, context)
+        volume_id = None if o.given is None else o.given.volume_id
+        return o if volume_id is None else replace(o, source=context.cinder.find_volume(volume_id))
+    if volume_id is not None:
+        return replace(o, source=context.cinder.find_volume(volume_id))
+    if o.request.claim_name is not None:
+        return _with_claim(o, context, o.request.claim_name)
+    volumes = context.cinder.volumes_named(o.request.volume_name or "")
     return replace(
-        seen, source=volumes[0] if len(volumes) == 1 else None, source_ids=tuple(volume.id for volume in volumes)
+        o, source=volumes[0] if len(volumes) == 1 else None, source_ids=tuple(volume.id for volume in volumes)
     )
 
 
-def _with_claim(seen: BackupObserved, context: TickContext, name: str) -> BackupObserved:
-    """Adds the claim, its PersistentVolume, and the Cinder volume if claim and PersistentVolume name each other."""
-    found = context.claims.find_claim(name)
+def _with_claim(o: BackupObserved, context: TickContext, name: str) -> BackupObserved:
+    """Add the PVC and its PersistentVolume, and the Cinder volume if those two are bound to each other."""
+    pvc = context.claims.find_claim(name)
     volume = None
-    if found is not None and found.volume_name:
-        volume = context.claims.find_persistent_volume(found.volume_name)
-    seen = replace(seen, claim=found, claim_volume=volume)
-    if volume is None or source_problem(name, found, volume) is not None:
-        return seen
-    return replace(seen, source=context.cinder.find_volume(VolumeId(volume.volume_handle)))
+    if pvc is not None and pvc.volume_name:
+        volume = context.claims.find_persistent_volume(pvc.volume_name)
+    o = replace(o, claim=pvc, claim_volume=volume)
+    if volume is None or source_problem(name, pvc, volume) is not None:
+        return o
+    return replace(o, source=context.cinder.find_volume(VolumeId(volume.volume_handle)))
 
 
-def _with_bank(seen: BackupObserved, context: TickContext, backup_id: BackupId, *, tolerant: bool) -> BackupObserved:
-    if isinstance(seen.transfer, JobRunning) and not tolerant:
-        # While our own transfer writes, the bank's state is known. This saves four requests in each tick.
-        context.bank.heartbeat(backup_id, known(seen.memory.site))
-        return replace(seen, bank=BankFacts(intent=True))
+def _with_bank(o: BackupObserved, context: TickContext, backup_id: BackupId, *, cleaning: bool) -> BackupObserved:
+    """Add the backup's state in the bank, and send the heartbeat. A clean-up sends none, and tolerates errors."""
+    if isinstance(o.transfer, JobRunning) and not cleaning:
+        # While our own job writes, the bank's state is known. This saves four requests per reconciliation.
+        context.bank.heartbeat(backup_id, known(o.memory.site))
+        return replace(o, bank=BankFacts(intent=True))
     try:
-        facts = context.bank.observe(known(seen.memory.site), backup_id)
-        if facts.intent and not facts.sealed and not tolerant:
-            context.bank.heartbeat(backup_id, known(seen.memory.site))
-        return replace(seen, bank=facts)
+        facts = context.bank.observe(known(o.memory.site), backup_id)
+        if facts.intent and not facts.sealed and not cleaning:
+            context.bank.heartbeat(backup_id, known(o.memory.site))
+        return replace(o, bank=facts)
     except CinderbankError as error:
-        if not tolerant:
+        if not cleaning:
             raise
-        return replace(seen, bank=None, bank_error=error)
+        return replace(o, bank=None, bank_error=error)
 
 
-def _suspects(seen: BackupObserved) -> Sequence[tuple[SnapshotFacts | VolumeFacts, str]]:
-    """Resources that may have failed, each with the step that created it."""
-    snapshots = [(s, intents.SNAPSHOT) for s in seen.snapshots if "error" in s.status]
-    volumes = [(v, intents.VOLUME) for v in seen.volumes if "error" in v.status]
-    return [*snapshots, *volumes, *failed_uploads(seen, intents.IMAGE, seen.images)]
+def _suspects(o: BackupObserved) -> Sequence[tuple[SnapshotFacts | VolumeFacts, str]]:
+    """Return the resources that may have failed, each with the step that created it."""
+    snapshots = [(s, intents.SNAPSHOT) for s in o.snapshots if "error" in s.status]
+    volumes = [(v, intents.VOLUME) for v in o.volumes if "error" in v.status]
+    return [*snapshots, *volumes, *failed_uploads(o, intents.IMAGE, o.images)]
 
 
 def temporaries(o: BackupObserved) -> tuple[Temporary, ...]:
-    taken = intents.find(o.memory, intents.SNAPSHOT)
+    intent = intents.find(o.memory, intents.SNAPSHOT)
     is_unread = (
         holds_freeze(o.memory) or ceph.job_has_snapshot(o) or (o.memory.outcome is None and (o.set or o.no_room))
     )
     snapshots = [Temporary("snapshot", each.id, each.name) for each in o.snapshots]
-    if taken and taken.resource_id and (is_unread or _snapshot_rests(o)) and not snapshots:
-        # It was not listed. The member of a set even waits without any request to the cloud.
-        snapshots = [Temporary("snapshot", taken.resource_id, intents.snapshot_name(known(o.memory.backup_id)))]
+    if intent and intent.resource_id and (is_unread or _snapshot_rests(o)) and not snapshots:
+        # Snapshots were not listed (a waiting set member sends no request at all), so use the recorded ID.
+        snapshots = [Temporary("snapshot", intent.resource_id, intents.snapshot_name(known(o.memory.backup_id)))]
     return (
         *snapshots,
         *(Temporary("volume", each.id, each.name) for each in o.volumes),
@@ -268,15 +265,15 @@ def progress(o: BackupObserved, memory: BackupMemory) -> TransferProgress | None
 
 
 def backup_conditions(s: Situation, request: BackupRequest) -> tuple[Condition, ...]:
-    of_set = () if request.set is None else set_conditions(request, s.memory)
+    for_set = () if request.set is None else set_conditions(request, s.memory)
     if s.memory.adopted:
-        of_set = recorded_conditions(s.memory)
+        for_set = recorded_conditions(s.memory)
     *health, banked = readiness(s)
-    return (*health, accepted(s), banked, cleaned_up(s), *of_set)
+    return (*health, accepted(s), banked, cleaned_up(s), *for_set)
 
 
 def readiness(s: Situation) -> tuple[Condition, ...]:
-    """Ready, Reconciling, Stalled and Banked. What holds up a deletion is shown rather than a loss."""
+    """Return Ready, Reconciling, Stalled and Banked. A blocked deletion takes precedence over a lost backup."""
     loss, health = s.memory.outcome and s.memory.loss, kstatus(s)
     if loss is None:
         return (*health, _banked(s))

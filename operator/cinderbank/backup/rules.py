@@ -1,4 +1,4 @@
-"""Decides the next step of a backup, from what was observed in this tick. A pure function.
+"""Decides the next step of a backup, from what was observed in this reconciliation. A pure function.
 
     Pending ──► Snapshotting ──► Cloning ──► Imaging ──► Transferring ──► Committing ──► CleaningUp ──► Completed
        │             │              │           │             │               │
@@ -8,24 +8,24 @@ The rules are evaluated from top to bottom. The first one that returns a step wi
 
 | rule | applies when | step |
 |---|---|---|
-| ended | the outcome is final | late clean-up; add or remove the finalizer; DeleteFromBank if deleted with policy Delete; Idle |
-| untouched | the object was deleted before it got our finalizer | Idle |
-| adopting | the bank has, or may have, the backup that this object means | Adopt, Wait, Conclude(Failed); see adoption.py |
-| read_only | the bank is read-only | BackOff; Conclude(Failed) if the backup has resources or its set has begun |
-| in_set | spec.set or spec.hooks, until the snapshots of the set are taken | see set_rules.py |
-| committed | the bank has the seal of this backup | Conclude(Completed), clean-up, Finish; Failed if the manifest is not ours |
-| ending | the backup has failed or was canceled | clean-up in the cloud, then in the bank, then Finish |
-| canceled | spec.cancel is set, or the object is being deleted | Conclude(Canceled) |
-| source | no source volume is pinned yet | BackOff, Conclude(Failed), AddFinalizer, Wait (hooks and a busy volume), PinSource, which may choose Ceph |
-| guarded | someone removed our finalizer | AddFinalizer |
-| queued | nothing is created yet, and other backups come first (`RunQueue` in kube/work_queue.py) | BackOff |
-| quota | the quota has no room for the backup, or for its temporary volume | see quota.py |
-| session | the bank has no intent of this backup | OpenSession, or Conclude(Failed: SessionBroken) |
-| transport | no transport is chosen yet | ChooseTransport |
-| sealing | the manifest exists and no transfer runs | Seal, or Conclude(Failed) if the manifest is not ours |
-| leaving_glance | version 0.3.0 chose Glance although a device was possible | see compat.py |
-| transfer | a transfer runs or has ended | Wait, ForgetTransfer, FallBack, DistrustStamps, GiveUpCeph, GiveUpDevice, Conclude(Failed) |
-| prepare | otherwise | the steps of the chosen transport, up to StartTransfer; see transport/ and snapshot.py |
+| `handle_finished` | the outcome is final | late clean-up; add or remove the finalizer; DeleteFromBank if deleted with policy Delete; Idle |
+| `ignore_unstarted` | the object was deleted before it got our finalizer | Idle |
+| `adopt_existing` | the bank has, or may have, the backup that this object represents | Adopt, Wait, Conclude(Failed); see adoption.py |
+| `refuse_read_only` | the bank is read-only | BackOff; Conclude(Failed) if the backup has resources or its set has begun |
+| `coordinate_set` | spec.set or spec.hooks, until the snapshots of the set are taken | see set_rules.py |
+| `finish_committed` | the bank has the commit record of this backup | Conclude(Completed), clean-up, Finish; Failed if the manifest is not ours |
+| `finish_aborted` | the backup has failed or was canceled | clean-up in the cloud, then in the bank, then Finish |
+| `handle_cancel` | spec.cancel is set, or the object is being deleted | Conclude(Canceled) |
+| `pin_source` | no source volume is pinned yet | BackOff, Conclude(Failed), AddFinalizer, Wait (hooks and a busy volume), PinSource, which may choose Ceph |
+| `ensure_finalizer` | someone removed our finalizer | AddFinalizer |
+| `wait_in_queue` | nothing is created yet, and other backups come first (`RunQueue` in kube/work_queue.py) | BackOff |
+| `handle_quota` | too little quota is free for the backup, or for its temporary volume | see quota.py |
+| `ensure_session` | the bank has no intent of this backup | OpenSession, or Conclude(Failed: SessionBroken) |
+| `ensure_transport` | no transport is chosen yet | ChooseTransport |
+| `commit_if_ready` | the manifest exists and no transfer runs | `Seal` (the commit), or Conclude(Failed) if the manifest is not ours |
+| `leaving_glance` | version 0.3.0 chose Glance although a device was possible | see compat.py |
+| `monitor_transfer` | a transfer runs or has ended | Wait, ForgetTransfer, FallBack, DistrustStamps, GiveUpCeph, GiveUpDevice, Conclude(Failed) |
+| `prepare_transfer` | otherwise | the steps of the chosen transport, up to StartTransfer; see transport/ and snapshot.py |
 
 Clean-up deletes the transfer, the device, and the images, volumes and snapshots with our tag. Then it waits until no unanswered request can
 take effect any more. If nothing was committed, it also deletes the session in the bank.
@@ -94,16 +94,15 @@ from cinderbank.runs.volume_properties import not_backed_up
 
 DELETABLE_SNAPSHOT = frozenset({"available", "error", "error_deleting"})
 NAMED_AT_MOST = 5
-"""A message about an ambiguous name lists at most this many ids."""
 
 
 def next_step(o: BackupObserved) -> Step:
-    """The next step. It always returns one. A step with an effect waits while a back-off runs."""
+    """Return the step of the first rule that applies. During a back-off, a wait replaces a step with an effect."""
     return held_back(o, key_first(o, first_answer(RULES, o)))
 
 
 def with_updated_memory(o: BackupObserved) -> BackupObserved:
-    """The same observation, with memory updated from it."""
+    """Return the observation with its findings, such as confirmed intents, copied into the persisted state."""
     memory = o.memory
     if memory.ignores_delete and o.request.deletion_policy is DeletionPolicy.RETAIN:
         memory = replace(memory, ignores_delete=None)
@@ -130,10 +129,8 @@ def with_updated_memory(o: BackupObserved) -> BackupObserved:
 
 
 def _with_recovery_point(o: BackupObserved, memory: BackupMemory) -> BackupMemory:
-    """Memory with time and size of the data, from the first snapshot that is `available`.
-
-    The size is that of the snapshot, because the volume may be extended at any time.
-    """
+    """Return the state with the time and size of the backup, once its snapshot is `available`. The size comes from the
+    snapshot, because the volume may be extended at any time."""
     if memory.snapshot_taken_at is not None or memory.source is None:
         return memory
     snapshot = o.given or first_usable(o.snapshots, frozenset({"error"}))
@@ -149,6 +146,7 @@ def _with_recovery_point(o: BackupObserved, memory: BackupMemory) -> BackupMemor
 
 
 def ended(o: BackupObserved) -> Step | None:
+    """Once the outcome is final, delete resources that appeared late, and apply the deletion policy."""
     outcome = o.memory.outcome
     if outcome is None or not outcome.final:
         return None
@@ -201,10 +199,10 @@ def committed(o: BackupObserved) -> Step | None:
         if outcome is not None:
             return None
         raise DataCorrupt(o.bank.not_ours, reason=o.bank.not_ours_reason)
-    # Even if the run was about to fail or to be canceled: with a seal the backup exists.
+    # A commit record means that the backup exists, even if the run was about to fail or to be canceled.
     message = f"backup {o.memory.backup_id} is committed to the bank"
-    if lacks := not_backed_up(o.memory.source_tags or {}):
-        message += f", but {lacks}"
+    if omissions := not_backed_up(o.memory.source_tags or {}):
+        message += f", but {omissions}"
     return Conclude(Outcome(Phase.COMPLETED, "Committed", message, o.now))
 
 
@@ -219,12 +217,13 @@ def canceled(o: BackupObserved) -> Step | None:
         return None
     if o.bank is None and intents.find(o.memory, intents.SEAL) is not None:
         return _bank_unknown(o)  # it may be committed already
-    why = "by spec.cancel" if o.request.cancel else "because the object was deleted"
-    message = f"canceled {why} before the backup was committed; nothing is kept"
+    cause = "by spec.cancel" if o.request.cancel else "because the object was deleted"
+    message = f"canceled {cause} before the backup was committed; nothing is kept"
     return Conclude(Outcome(Phase.CANCELED, "Canceled", message, o.now))
 
 
 def source(o: BackupObserved) -> Step | None:
+    """Return the next step towards recording the source volume in the status, or None once it is recorded."""
     if o.memory.source is not None and o.memory.backup_id is not None:
         return None
     try:
@@ -280,11 +279,8 @@ def prepare(o: BackupObserved) -> Step:
     return chosen(TRANSPORTS, o.memory).prepare(o)
 
 
-# Clean-up.
-
-
 def _clean_cloud(o: BackupObserved) -> Step | None:
-    """None if no resource of this backup exists, and none can appear any more."""
+    """Return the next clean-up step, or None once no cloud resource of this backup exists or can still appear."""
     snapshots_wait = (o.volumes or o.unread) and cleaning_seconds(o) < SNAPSHOT_LAST_SECONDS
     return each_of(
         o,
@@ -307,7 +303,7 @@ def _delete_snapshots(o: BackupObserved) -> Step | None:
 
 
 def _clean_bank(o: BackupObserved) -> Step | None:
-    """Delete the session of a backup that was never committed."""
+    """Return the step that deletes the session of an uncommitted backup, or None if that is done or can be skipped."""
     memory = o.memory
     if (
         memory.backup_id is None
@@ -320,11 +316,11 @@ def _clean_bank(o: BackupObserved) -> Step | None:
     if o.is_offline and is_optional:
         return None
     if o.bank is None:
-        is_left = not memory.transfer_attempt and o.bank_error is not None and is_hopeless(o.bank_error, memory)
-        return None if is_left else _bank_unknown(o)
+        leave_to_gc = not memory.transfer_attempt and o.bank_error is not None and is_hopeless(o.bank_error, memory)
+        return None if leave_to_gc else _bank_unknown(o)
     if o.bank.sealed:
-        return None  # the manifest is not ours (see `committed`), but readers see a backup, so it is kept
-    # An unanswered seal request could still take effect, and would commit what is deleted here.
+        return None  # keep it: the manifest is not ours (see `finish_committed`), but readers see a backup
+    # An unanswered commit request could still take effect, and would commit what is deleted here.
     return wait_until_settled(o, intents.SEAL) or DiscardSession(is_optional)
 
 
@@ -332,11 +328,8 @@ def _bank_unknown(o: BackupObserved) -> BackOff:
     return BackOff(o.bank_error or CinderbankError("the bank could not be read"))
 
 
-# The source.
-
-
 def _checked_source(o: BackupObserved) -> VolumeFacts:
-    """The volume to back up. Raises why there is none: Retryable if there may be one later."""
+    """Return the volume to back up, or raise why there is none. The error is Retryable if there may be one later."""
     request = o.request
     if request.claim_name is not None and (problem := source_problem(request.claim_name, o.claim, o.claim_volume)):
         raise problem

@@ -97,11 +97,8 @@ class Server(ApiModel):
         return self.model_copy(update={"volumes": tuple(volumes)})
 
     def with_boot_volume(self, not_bootable: Collection[str] = ()) -> Self:
-        """The description without its image if the first disk is a volume, unless that is known not to be bootable.
-
-        Nova shows the image of every server that was created with one, even if its root disk is a volume. Descriptions
-        in a bank may still have that image.
-        """
+        """Return the description with the first disk as its boot volume and no image, if that disk may be a bootable
+        volume. Nova shows the image that a server was created with even then, and so may descriptions in a bank."""
         first = (each for each in self.volumes if re.fullmatch("/dev/(xv|[vsh])da", each.device))
         root = next((each for each in first if each.volume_id not in not_bootable), None)
         if self.image is None or root is None:
@@ -110,20 +107,21 @@ class Server(ApiModel):
         return self.model_copy(update={"image": None, "volumes": volumes})
 
     def attachment_of(self, volume_id: str) -> Attachment | None:
-        """The backup of one of several volumes does not get the description: it would look like a broken set."""
-        own = next((each for each in self.volumes if each.volume_id == volume_id), None)
-        if own is None:
+        """Return how the volume is attached, or None. Include the server's description only for its sole volume,
+        because one backup out of several would look like a broken set."""
+        volume = next((each for each in self.volumes if each.volume_id == volume_id), None)
+        if volume is None:
             return None
-        is_whole = self.flavor is not None and len(self.volumes) == 1
-        return Attachment(self.name, own.device, own.boot, self.to_text() if is_whole else None)
+        is_complete = self.flavor is not None and len(self.volumes) == 1
+        return Attachment(self.name, volume.device, volume.boot, self.to_text() if is_complete else None)
 
     def to_text(self) -> str:
-        """The JSON text that a bank stores."""
+        """Return the JSON text that a bank stores."""
         return self.model_dump_json(by_alias=True, exclude_defaults=True)
 
     @classmethod
     def from_text(cls, text: str | None) -> Self | None:
-        """None if the text is missing or invalid. The volume can be restored anyway."""
+        """Parse the stored JSON. Return None if it is missing or invalid, since the volume is still restorable."""
         try:
             return cls.model_validate_json(text) if text else None
         except ValidationError:

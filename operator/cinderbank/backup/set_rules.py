@@ -8,13 +8,13 @@ leader: its `status.set.stage` tells the others what to do.
 | none, WaitingForQuota | waits until all have found their volumes, and until quota is reserved for all (`runs/quota.py`) | wait |
 | Freezing | checks that all Pods can take part, then runs `before` of each hook (`freeze_hooks.py`) | record who leads them |
 | Snapshotting | takes its snapshot, waits for the others, and records whose snapshots are available (`taken`) | take theirs |
-| Thawing | runs `after` of each hook; each container says whether it was still frozen | wait |
+| Thawing | runs `after` of each hook; each container reports whether it was still frozen | wait |
 | WaitingForRun | waits for the snapshots of the other sets of the policy's run | wait |
 | Done | continues like any backup, at the queue | copy the result, and continue |
 
 So a snapshot is consistent only by the order of events, never by a clock: it was requested after the freeze, it was
 available before the thaw was requested, and that request found every container frozen. A leader that fails or is
-deleted leads to the end before it cleans up. A member that comes too late begins again with a new leader.
+deleted completes all stages before it cleans up. A member that comes too late begins again with a new leader.
 """
 
 from __future__ import annotations
@@ -40,22 +40,22 @@ from cinderbank.runs.steps import Step, TickContext, Wait
 MISSING_MEMBER = timedelta(minutes=2)
 """How long a set waits for a member that does not exist, or that cannot begin."""
 SILENT_LEADER = timedelta(minutes=10)
-"""How long after the leader's deadline the others give it up."""
+"""How long after the leader's deadline the other members stop waiting for it."""
 TOO_LATE = "SnapshotTooLate"
 WOKEN_SECONDS = 30.0
-"""The wait of a member that is woken when another one moves on."""
+"""Only a fallback: a member is woken when another one advances."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SetContext(TickContext):
-    """What the tick of a member works with."""
+    """The reconciliation context of a set member."""
 
     sets: Sets
     hooks: Hooks
 
 
 def observe_set(o: BackupObserved, context: TickContext) -> BackupObserved:
-    """Adds the facts of the set, unless this member's part in it is over."""
+    """Add the facts of the set, unless this member is done with it. A future leader also checks quota and bank."""
     assert isinstance(context, SetContext)
     state = o.memory.set
     if state is not None and state.stage is Stage.DONE and not o.is_ending:
@@ -74,8 +74,8 @@ def observe_set(o: BackupObserved, context: TickContext) -> BackupObserved:
 
 
 def _try_bank(context: TickContext) -> None:
-    """Raises why the bank would refuse the backups of the set, whose sessions open only after hooks and snapshots. An
-    outage does not count: the snapshots wait for its end."""
+    """Raise if the bank would refuse the backups of the set, whose sessions open only after hooks and snapshots. Ignore
+    an outage, because the snapshots can be kept until it ends."""
     try:
         context.try_bank()
     except CinderbankError as error:
@@ -84,18 +84,18 @@ def _try_bank(context: TickContext) -> None:
 
 
 def _with_quota(o: BackupObserved, context: TickContext) -> BackupObserved:
-    """Reserves the snapshots of all members, and one temporary volume if any of them needs it."""
+    """Reserve quota for the snapshots of all members, and for one temporary volume if any of them needs it."""
     members = [each for each in _without_leader(o) if each.backup_id]
     needs = [
         Need(each.size_gib, each.volume_type, volume=Part.LATER if each.needs_volume else Part.NONE) for each in members
     ]
-    standing = replace(backup_standing(o.request, o.memory, o.now), leads=tuple(each.backup_id for each in members))
-    return with_quota(o, context, standing, needs, may_try=_must_hold(o.request))
+    state = replace(backup_standing(o.request, o.memory, o.now), leads=tuple(each.backup_id for each in members))
+    return with_quota(o, context, state, needs, may_try=_must_hold(o.request))
 
 
 def is_snapshotting(o: BackupObserved) -> bool:
-    """True while the leader of this member waits for snapshots. One that is stuck does not try its own: its next error
-    would come before the thaw again."""
+    """Return True while this member's leader waits for snapshots. A stuck leader gets False, because another failed
+    attempt at its own snapshot would delay the thaw again."""
     leader = _leader(o)
     if leader is None or (leader.is_stuck and leader.backup_id == o.memory.backup_id):
         return False
@@ -108,7 +108,7 @@ def _leader(o: BackupObserved) -> Member | None:
 
 
 def set_step(o: BackupObserved, snapshot_step: Callable[[BackupObserved], Step]) -> Step | None:
-    """The next step of a member. None only if it is ending. Raises why it fails."""
+    """Return the next step of a set member, or None if it is ending and may clean up. Raise if it must fail."""
     state = o.memory.set
 
     def snapshot() -> Step | None:
@@ -131,65 +131,60 @@ def set_step(o: BackupObserved, snapshot_step: Callable[[BackupObserved], Step])
     return guarded(o) or _follow(o, state, snapshot)
 
 
-# Before there is a leader.
-
-
 def _gather(o: BackupObserved) -> Step | None:
-    """None if this member leads, and need not wait for others."""
+    """Return the step that follows a leader or waits for other members. Return None if this member is to lead now."""
     members, size = known(o.set).members, known(o.request.set).size
     for each in members:
         if each.set is not None and o.memory.backup_id in each.set.members:
             return MoveOn(SetMemory(Stage.FOLLOWING, each.set.deadline, each.backup_id))
-    new = _without_leader(o)
+    candidates = _without_leader(o)
     waited, limit = o.now - known(o.memory.started_at), o.request.timeouts.snapshot
-    is_slow = any(not each.backup_id and each.is_active for each in new)
-    is_missing = len(members) < size or any(not each.backup_id for each in new)
+    is_slow = any(not each.backup_id and each.is_active for each in candidates)
+    is_missing = len(members) < size or any(not each.backup_id for each in candidates)
     if (is_slow and waited < limit) or (is_missing and waited < MISSING_MEMBER):
         return _wait(f"waiting until all {size} VolumeBackups of the set exist and have found their volumes")
-    first = min((each for each in new if each.backup_id), key=lambda each: (each.is_stuck, each.name))
+    first = min((each for each in candidates if each.backup_id), key=lambda each: (each.is_stuck, each.name))
     return None if first.name == o.identity.name else _wait_for(first)
 
 
 def _without_leader(o: BackupObserved) -> list[Member]:
     members = known(o.set).members
-    led = {backup_id for each in members if each.set is not None for backup_id in each.set.members}
+    led_ids = {backup_id for each in members if each.set is not None for backup_id in each.set.members}
     return [
         each
         for each in members
-        if each.name == o.identity.name or not (each.is_ending or each.leader or each.backup_id in led)
+        if each.name == o.identity.name or not (each.is_ending or each.leader or each.backup_id in led_ids)
     ]
 
 
 def _begin(o: BackupObserved) -> Step:
-    lack, limit = o.shortage, o.request.timeouts.snapshot
+    """Return the leader's first step: find the Pods, wait for quota, or give up a set that exceeds the quota."""
+    shortage, limit = o.shortage, o.request.timeouts.snapshot
     members = [each for each in _without_leader(o) if each.backup_id]
     state = SetMemory(Stage.FREEZING, o.now, known(o.memory.backup_id), tuple(each.backup_id for each in members))
-    if lack is None:
+    if shortage is None:
         return FindPods(state)
-    must_hold = _must_hold(o.request)
-    # Giving up cannot be undone, so it takes a second reading at least.
-    left_seconds = (limit if must_hold else SHARED_READING).total_seconds() - age_seconds(o, TOO_SMALL_SINCE)
-    if not lack.passes and left_seconds <= 0:
-        then = "" if must_hold else ", so they are taken one by one"
+    is_strict = _must_hold(o.request)
+    # Giving up cannot be undone, so read the quota at least twice.
+    wait_seconds = (limit if is_strict else SHARED_READING).total_seconds() - age_seconds(o, TOO_SMALL_SINCE)
+    if not shortage.passes and wait_seconds <= 0:
+        consequence = "" if is_strict else ", so they are taken one by one"
         message = (
-            f"the quota is too small for all snapshots of the set{then}: {lack.message}. Free or raise it in the"
+            f"the quota is too small for all snapshots of the set{consequence}: {shortage.message}. Free or raise it in the"
             " project"
         )
-        return GiveUpSet(replace(state, stage=Stage.DONE, problem=Problem("SetExceedsQuota", message, must_hold)))
+        return GiveUpSet(replace(state, stage=Stage.DONE, problem=Problem("SetExceedsQuota", message, is_strict)))
     if o.memory.set is None:
         return MoveOn(SetMemory(Stage.WAITING_FOR_QUOTA, o.now + limit))
-    if not lack.passes and not must_hold:
-        return Wait(left_seconds + 1, WAITING_FOR_QUOTA, lack.message)
+    if not shortage.passes and not is_strict:
+        return Wait(wait_seconds + 1, WAITING_FOR_QUOTA, shortage.message)
     return known(without_quota(o, f"without it all backups of the set fail after spec.timeouts.snapshot ({limit})"))
-
-
-# The leader.
 
 
 def _lead(o: BackupObserved, state: SetMemory, snapshot: Callable[[], Step | None]) -> Step | None:
     members = [each for each in known(o.set).members if each.backup_id in state.members]
     members = [each for each in members if each.leader in ("", state.leader)]
-    has_own = o.memory.snapshot_taken_at is not None  # since this tick, perhaps
+    has_own = o.memory.snapshot_taken_at is not None  # may be newer than the status that `members` shows
     members = [replace(each, has_snapshot=has_own) if each.backup_id == state.leader else each for each in members]
     is_late, is_unwanted = o.now > state.deadline, o.is_bank_read_only or all(each.is_ending for each in members)
     match state.stage:
@@ -217,16 +212,13 @@ def _lead(o: BackupObserved, state: SetMemory, snapshot: Callable[[], Step | Non
     return None
 
 
-# The other members.
-
-
 def _follow(o: BackupObserved, state: SetMemory, snapshot: Callable[[], Step | None]) -> Step:
     leader = _leader(o)
-    led = None if leader is None else leader.set
-    if led is not None and led.stage is Stage.DONE:
-        taken = tuple(each for each in led.taken if each == o.memory.backup_id)
-        return MoveOn(replace(state, stage=Stage.DONE, taken=taken, together=led.together, problem=led.problem))
-    if leader is None or led is None or leader.is_finished or o.now > led.deadline + SILENT_LEADER:
+    shared = None if leader is None else leader.set
+    if shared is not None and shared.stage is Stage.DONE:
+        taken = tuple(each for each in shared.taken if each == o.memory.backup_id)
+        return MoveOn(replace(state, stage=Stage.DONE, taken=taken, together=shared.together, problem=shared.problem))
+    if leader is None or shared is None or leader.is_finished or o.now > shared.deadline + SILENT_LEADER:
         problem = Problem(
             "SetInterrupted", "the VolumeBackup that led the set is gone or cannot continue", _must_hold(o.request)
         )
@@ -235,7 +227,7 @@ def _follow(o: BackupObserved, state: SetMemory, snapshot: Callable[[], Step | N
 
 
 def _wait_for(leader: Member) -> Wait:
-    if leader.stage is Stage.WAITING_FOR_QUOTA:  # thousands may wait
+    if leader.stage is Stage.WAITING_FOR_QUOTA:  # poll rarely, because thousands may wait
         return Wait(10 * WOKEN_SECONDS, WAITING_FOR_QUOTA, f"the set waits for quota; see VolumeBackup {leader.name}")
     return _wait(f"waiting for VolumeBackup {leader.name}, which leads the set{awaited_hook(leader.set)}")
 
@@ -245,18 +237,18 @@ def _wait(message: str, seconds: float = WOKEN_SECONDS) -> Wait:
 
 
 def busy_reason(request: BackupRequest) -> str:
-    """Why a backup fails whose volume stays busy."""
+    """Return the failure reason for a backup whose volume stays busy."""
     return TOO_LATE if request.set is not None and _must_hold(request) else "VolumeBusy"
 
 
 def _must_hold(request: BackupRequest) -> bool:
-    """True if a backup that is not consistent has to fail."""
+    """Return True if a backup that is not consistent must fail."""
     return any(each.on_error is OnError.FAIL for each in known(request.set).hooks)
 
 
 @dataclass(frozen=True, slots=True)
 class MoveOn(Step):
-    """Remember the next stage."""
+    """Record the next stage of the set. At stage Done, report any problem in an Event."""
 
     state: SetMemory
 
@@ -269,15 +261,15 @@ class MoveOn(Step):
 
 @dataclass(frozen=True, slots=True)
 class GiveUpSet(MoveOn):
-    """The same, for a set that does not fit. Its leader alone may fit."""
+    """End a set that exceeds the quota. Reset the quota timeout, because the leader's own backup may still fit."""
 
     def begun(self, memory: M, now: datetime) -> M:
         return intents.drop(memory, TOO_SMALL_SINCE)
 
 
 def set_conditions(request: BackupRequest, memory: BackupMemory) -> tuple[Condition, ...]:
-    """Together for a backup with spec.set, and Consistent for one with hooks."""
-    asked, state = known(request.set), memory.set
+    """Return the condition Together for a backup with spec.set, and Consistent for one with hooks."""
+    set_request, state = known(request.set), memory.set
     if state is None or state.stage is not Stage.DONE:
         together = consistent = Condition("", "Unknown", "Pending", "the snapshots of the set are not complete")
     else:
@@ -290,16 +282,16 @@ def set_conditions(request: BackupRequest, memory: BackupMemory) -> tuple[Condit
             together = Condition(
                 "", "True", "TakenTogether", "all snapshots were taken before any data was transferred"
             )
-    if asked.partial:
+    if set_request.partial:
         message = "this applies to the members of the set, but other volumes belong with them (spec.set.partial)"
         partial = Condition("", "False", "SetPartial", message)
         together, consistent = (partial if each.status == "True" else each for each in (together, consistent))
-    wanted = (("Together", together, asked.name), ("Consistent", consistent, asked.hooks))
+    wanted = (("Together", together, set_request.name), ("Consistent", consistent, set_request.hooks))
     return tuple(replace(condition, type=name) for name, condition, applies in wanted if applies)
 
 
 def problem_of(request: BackupRequest, memory: BackupMemory) -> Problem | None:
-    """Why this member's snapshot is not as requested. Only for the stage Done."""
+    """Return why this member's snapshot was not taken as requested, or None. Call it only at stage Done."""
     state = known(memory.set)
     if memory.backup_id in state.taken or (
         state.problem is not None and (state.problem.fatal or not _must_hold(request))

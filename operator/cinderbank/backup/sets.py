@@ -1,4 +1,4 @@
-"""The data of sets and hooks: what a backup asks for, what it remembers, and what it sees of the other members.
+"""The data of sets and hooks: what a backup requests, what it persists, and what it sees of the other members.
 
 A set is several backups that take their snapshots together. A backup with hooks and without spec.set is a set of one.
 `set_rules.py` decides on the steps.
@@ -19,7 +19,6 @@ MOST_MEMBERS = 64
 """Each member needs three requests or more to Cinder while the application is frozen."""
 MOST_HOOKS = 8
 MOST_PODS = 16
-"""For each hook."""
 
 SET_TAG = lineage.SET_TAG
 TOGETHER_TAG = lineage.TOGETHER_TAG
@@ -99,11 +98,11 @@ class SetMemory:
 
 
 def tags_of(request: SetRequest, state: SetMemory, backup_id: str) -> dict[str, str]:
-    """What the bank stores about the snapshot of a member."""
-    is_whole = not request.partial
-    tags = {SET_TAG: request.name, TOGETHER_TAG: str(is_whole and state.together).lower()} if request.name else {}
+    """Return the tags that record a member's set, and whether its snapshot was taken together and is consistent."""
+    is_complete = not request.partial
+    tags = {SET_TAG: request.name, TOGETHER_TAG: str(is_complete and state.together).lower()} if request.name else {}
     if request.hooks:
-        tags[CONSISTENT_TAG] = str(is_whole and backup_id in state.taken and state.problem is None).lower()
+        tags[CONSISTENT_TAG] = str(is_complete and backup_id in state.taken and state.problem is None).lower()
     return tags
 
 
@@ -120,7 +119,7 @@ class Member:
     is_ending: bool = False
     is_finished: bool = False
     is_stuck: bool = False
-    """True if it has an error that will not pass soon."""
+    """True if it has an error that is unlikely to clear soon."""
     set: SetMemory | None = None
     volume_type: str = ""
     needs_volume: bool = True
@@ -128,7 +127,7 @@ class Member:
 
     @property
     def is_active(self) -> bool:
-        """True if it is worth waiting for."""
+        """True if the set should wait for this member."""
         return not self.is_ending and not self.is_stuck
 
     @property
@@ -153,18 +152,18 @@ class SetFacts:
     ahead: Sequence[Member] = ()
     quota: QuotaLeft | None = None
     at_once: int = 1
-    """These three are a released interface. The rules decide by `Observed.shortage`."""
+    """`ahead`, `quota` and `at_once` remain only for compatibility. The rules use `RunObserved.shortage`."""
     run_is_snapshotting: bool = False
 
 
 class Sets(Protocol):
-    """The set of ONE backup, and the other sets of its namespace and credentials. No method sends a request."""
+    """The set of one backup, and the other sets of its namespace and credentials. No method sends a request."""
 
     def members(self) -> Sequence[Member]:
-        """The members of this set, including this backup, sorted by name."""
+        """Return the members of this set, including this backup, sorted by name."""
 
     def run_is_snapshotting(self) -> bool:
-        """True if another set of the same run of a policy is about to take snapshots."""
+        """Return True if another set of the same run of a policy is about to take snapshots."""
 
     @property
     def at_once(self) -> int:
@@ -179,7 +178,7 @@ class Answer:
     """The state of a hook in one container."""
 
     is_over: bool
-    """False if the request has to be repeated. `problem` then says why the container did not answer."""
+    """False if the request must be repeated. `problem` is then the obstacle, if any, such as a missing response."""
     problem: Problem | None = None
 
 
@@ -188,16 +187,16 @@ class Hooks(Protocol):
     however often it is requested."""
 
     def targets(self, hook: Hook) -> Sequence[Target]:
-        """One for each Pod of the hook that may write. Raises Permanent if it cannot or may not run, and Retryable."""
+        """Return a container for each Pod that may write. Raise Retryable, or Permanent if the hook cannot run."""
 
     def pending_pod(self, hook: Hook) -> str:
-        """The name of a Pod of the hook in which nothing runs yet, or an empty string. Raises like `targets`."""
+        """Return the name of a matching Pod in which nothing runs yet, or an empty string. Raise like `targets`."""
 
     def check(self, token: str, hook: Hook, targets: Sequence[Target]) -> Sequence[Answer]:
-        """Whether `freeze` could begin now. Runs no command of the hook. An obstacle that may pass is not over."""
+        """Check whether `freeze` could begin, but run no hook. A temporary obstacle leaves `is_over` false."""
 
     def freeze(self, token: str, hook: Hook, targets: Sequence[Target]) -> Sequence[Answer]:
-        """Starts `before`. From then on the container MUST run `after` by itself, at the latest after `max_freeze`."""
+        """Start `before`. From then on the container must run `after` by itself, at the latest after `max_freeze`."""
 
     def thaw(self, token: str, hook: Hook, targets: Sequence[Target]) -> Sequence[Answer]:
-        """Starts `after`. An answer that is over MUST have a problem unless the freeze lasted until this request."""
+        """Start `after`. A finished state must have a problem unless the freeze lasted until this request."""

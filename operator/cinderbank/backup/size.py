@@ -1,8 +1,8 @@
-"""Learns how many bytes a backup has, which may be more than its snapshot has in Cinder (runs/transport/disk_size.py).
+"""Determines the size of a backup, which may exceed that of its snapshot in Cinder (runs/transport/disk_size.py).
 
-| what shows it | when |
+| source of the size | when |
 |---|---|
-| the temporary volume | its back end rounds to whole GiB and tells Cinder, as Dell PowerFlex does |
+| the temporary volume | its back end rounds to whole GiB and reports that to Cinder, as Dell PowerFlex does |
 | a raw image | the disk is a little larger, or has the header of its encryption |
 | the manifest | the same for a device, whose size only the job sees |
 """
@@ -20,7 +20,7 @@ from cinderbank.runs.transport.disk_size import disk_in, in_cinder_bytes, is_dis
 
 
 def with_disk_size(o: BackupObserved, memory: BackupMemory) -> BackupMemory:
-    """Memory with the size from the last row of the table that applies."""
+    """Return the state with the disk's real size: from the manifest, else a raw image, else the temporary volume."""
     if memory.size_bytes is None:
         return memory
     volume = first_usable(o.volumes, USELESS_VOLUME)
@@ -30,13 +30,13 @@ def with_disk_size(o: BackupObserved, memory: BackupMemory) -> BackupMemory:
 
 
 def with_image_size(memory: BackupMemory, images: Sequence[ImageFacts]) -> BackupMemory:
-    """Memory with the size of the first raw image that can be of the volume. A larger disk in a converted image may be
-    one that Cinder has unpacked, so the upload is repeated as raw."""
+    """Return the state with the size of the first raw image that matches the volume. Ignore converted images: a larger
+    disk there may be one that Cinder has unpacked, so that upload is repeated as raw."""
     return _with_first(memory, (disk_in(each) for each in images if each.disk_format not in CONVERTED))
 
 
 def _with_first(memory: BackupMemory, sizes_bytes: Iterable[int | None]) -> BackupMemory:
-    for found in sizes_bytes:
-        if found and memory.size_bytes and is_disk_of(in_cinder_bytes(memory.size_bytes), found):
-            return replace(memory, size_bytes=found)
+    for size_bytes in sizes_bytes:
+        if size_bytes and memory.size_bytes and is_disk_of(in_cinder_bytes(memory.size_bytes), size_bytes):
+            return replace(memory, size_bytes=size_bytes)
     return memory

@@ -4,8 +4,8 @@ The stages are evaluated from the last one back. Is there a volume? If not, a sn
 snapshot of the source.
 
 A resource that failed or disappeared is created again, up to `retry_limit` times. Two exceptions: a snapshot that was
-once `available` is taken again only if quota.py gave it back unused; and a snapshot of spec.source.snapshotID does not
-belong to cinderbank, so it is never created again and never deleted. If it fails or disappears, so does the backup.
+once `available` is taken again only if quota.py deleted it unused; and a snapshot of spec.source.snapshotID does not
+belong to cinderbank, so it is never created again and never deleted. If it fails or disappears, the backup fails.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ _BUSY_SOURCE_SECONDS = 300.0
 
 
 def temporary_volume(o: BackupObserved) -> VolumeFacts | Step:
-    """The clone of the snapshot once it exists, or the step that it needs before."""
+    """Return the temporary volume once it exists, or else the next step towards cloning it from the snapshot."""
     volume = first_usable(o.volumes, USELESS_VOLUME)
     if volume is None:
         return clone_snapshot(o)
@@ -51,8 +51,8 @@ def temporary_volume(o: BackupObserved) -> VolumeFacts | Step:
         return volume
     if volume.status == "creating" and age > limit.total_seconds():
         raise timed_out("VolumeTimeout", f"volume {volume.id} is still creating", limit)
-    what = f"volume {volume.id} is {volume.status}"
-    return Wait(poll_seconds(age), "Cloning", what, lacks_timeout=volume.status == "deleting")
+    detail = f"volume {volume.id} is {volume.status}"
+    return Wait(poll_seconds(age), "Cloning", detail, lacks_timeout=volume.status == "deleting")
 
 
 def clone_snapshot(o: BackupObserved) -> Step:
@@ -66,41 +66,42 @@ def clone_snapshot(o: BackupObserved) -> Step:
 
 
 def available_snapshot(o: BackupObserved) -> SnapshotFacts | Step:
-    """The snapshot once it is `available`, or the step that it needs before."""
-    is_given = o.request.snapshot_id is not None
-    snapshot = o.given if is_given else first_usable(o.snapshots, USELESS_SNAPSHOT)
+    """Return the snapshot once it is `available`, or else the next step towards taking it."""
+    is_from_spec = o.request.snapshot_id is not None
+    snapshot = o.given if is_from_spec else first_usable(o.snapshots, USELESS_SNAPSHOT)
     if snapshot is None:
         return _source_to_snapshot(o)
     if snapshot.status == "available":
         return snapshot
-    what, limit = f"snapshot {snapshot.id} is {snapshot.status}", o.request.timeouts.snapshot
-    age = age_seconds(o, intents.SESSION if is_given else intents.SNAPSHOT)  # the session begins after the queue
-    if snapshot.status in USELESS_SNAPSHOT and is_given:
-        message = f"{what}, so its data is not reliable; use a snapshot that is available"
+    detail, limit = f"snapshot {snapshot.id} is {snapshot.status}", o.request.timeouts.snapshot
+    age = age_seconds(o, intents.SESSION if is_from_spec else intents.SNAPSHOT)  # the session begins after the queue
+    if snapshot.status in USELESS_SNAPSHOT and is_from_spec:
+        message = f"{detail}, so its data is not reliable; use a snapshot that is available"
         raise ResourceFailed(message, reason="SnapshotInError")
     if snapshot.status in ("error", "error_deleting"):
         if o.memory.snapshot_taken_at is not None:
             raise _snapshot_lost(o)
-        failed = cinder_failure(o, what, "SnapshotFailed", snapshot.id, SNAPSHOT_CREATE)
+        error = cinder_failure(o, detail, "SnapshotFailed", snapshot.id, SNAPSHOT_CREATE)
         if snapshot.status == "error_deleting":
             reset = f"openstack volume snapshot set --state error {snapshot.id}"
-            raise ResourceFailed(f"{failed.message}. Only an administrator can reset it: {reset}", reason=failed.reason)
-        delete = remove_failed(o, intents.SNAPSHOT, DeleteSnapshot(snapshot.id, because=failed), failed)
+            raise ResourceFailed(f"{error.message}. Only an administrator can reset it: {reset}", reason=error.reason)
+        delete = remove_failed(o, intents.SNAPSHOT, DeleteSnapshot(snapshot.id, because=error), error)
         return wait_before_deletion(o, "VolumeBusy") or delete
     if snapshot.status != "deleting" and age > limit.total_seconds():
-        raise timed_out("SnapshotTimeout", what, limit)
-    return Wait(poll_seconds(age), "Snapshotting", what, lacks_timeout=snapshot.status == "deleting")
+        raise timed_out("SnapshotTimeout", detail, limit)
+    return Wait(poll_seconds(age), "Snapshotting", detail, lacks_timeout=snapshot.status == "deleting")
 
 
 def _source_to_snapshot(o: BackupObserved) -> Step:
+    """Return the step that takes the missing snapshot, or a wait before it. Raise if none can or may be taken."""
     if o.memory.snapshot_taken_at is not None or o.request.snapshot_id is not None:
         raise _snapshot_lost(o)
     # An application may be frozen while a member waits, so after a refusal it waits only for its back-off.
     if (o.set is None or intents.has_lost(o.memory)) and (wait := settling(o, intents.SNAPSHOT)):
         return wait
     error = ResourceFailed("the snapshot failed or disappeared before it was available", reason="SnapshotFailed")
-    if first := before_fresh_try(o, intents.SNAPSHOT, error):
-        return first
+    if retry_wait := before_fresh_try(o, intents.SNAPSHOT, error):
+        return retry_wait
     if o.source is None or o.source.status == "deleting":
         raise source_not_found(o)
     if o.source.status in READY_VOLUME:
@@ -120,10 +121,8 @@ def is_busy(volume: VolumeFacts) -> bool:
 
 
 def wait_before_deletion(o: BackupObserved, reason: str) -> Wait | None:
-    """Delays the deletion of a snapshot while its volume is busy, for example with a detachment.
-
-    The NFS driver would leave the snapshot in error_deleting, which only an administrator can reset.
-    """
+    """Return a wait that delays the deletion of a snapshot while its volume is busy, for example detaching, or None.
+    The NFS driver would leave the snapshot in error_deleting, which only an administrator can reset."""
     age = age_seconds(o, intents.BUSY)
     if o.source is None or not is_busy(o.source) or age > _BUSY_SOURCE_SECONDS:
         return None
@@ -137,16 +136,16 @@ def wait_while_busy(o: BackupObserved, volume: VolumeFacts) -> Step:
     limit = o.request.timeouts.snapshot
     message = f"volume {volume.id} is {volume.status}; Cinder takes a snapshot only of an available or in-use volume"
     if age > limit.total_seconds():
-        # The wait is limited: a backup requested at two must not contain the data of seven.
-        late = f"{message}. It was busy for longer than spec.timeouts.snapshot ({limit})"
-        raise ResourceFailed(late, reason=busy_reason(o.request))
+        # Limit the wait, so that a backup never contains data from hours after it was requested.
+        explanation = f"{message}. It was busy for longer than spec.timeouts.snapshot ({limit})"
+        raise ResourceFailed(explanation, reason=busy_reason(o.request))
     return Wait(poll_seconds(age), "VolumeBusy", message)
 
 
 def source_not_found(o: BackupObserved) -> SourceGone:
-    if (was := o.memory.source) is not None:
+    if (source := o.memory.source) is not None:
         return SourceGone(
-            f'volume {was.id} ("{was.name}") existed when this backup began, and was deleted or moved to another '
+            f'volume {source.id} ("{source.name}") existed when this backup began, and was deleted or moved to another '
             "project before its snapshot was taken. Its earlier backups can still be restored",
             reason="VolumeNotFound",
         )
@@ -170,10 +169,14 @@ def source_not_found(o: BackupObserved) -> SourceGone:
 
 
 def _snapshot_lost(o: BackupObserved) -> SourceGone:
-    taken_at, given = o.memory.snapshot_taken_at, o.request.snapshot_id
-    which = f"snapshot {given} of spec.source.snapshotID" if given else f"the snapshot of {taken_at:%Y-%m-%dT%H:%M:%SZ}"
+    taken_at, snapshot_id = o.memory.snapshot_taken_at, o.request.snapshot_id
+    subject = (
+        f"snapshot {snapshot_id} of spec.source.snapshotID"
+        if snapshot_id
+        else f"the snapshot of {taken_at:%Y-%m-%dT%H:%M:%SZ}"
+    )
     return SourceGone(
-        f"{which} was deleted while it was still needed. A later one would have different data; create a new"
+        f"{subject} was deleted while it was still needed. A later one would have different data; create a new"
         " VolumeBackup",
         reason="SnapshotLost",
     )

@@ -59,19 +59,17 @@ class EncryptedVolumes(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Earlier:
-    """Why a new object takes no snapshot. With neither id nor refusal: the bank is still being searched."""
+    """Makes a new object adopt a backup. With neither an ID nor a refusal, the bank is still being searched."""
 
     backup_id: BackupId | None = None
-    """The backup that it stands for."""
     refusal: CinderbankError | None = None
     is_asked_for: bool = False
-    """True if the spec names the id."""
+    """True if the spec names the ID."""
 
 
 @dataclass(frozen=True, slots=True)
 class BackupRequest(Request):
-    """The validated `spec` of a VolumeBackup. Exactly one of volume_id, volume_name, claim_name and snapshot_id is
-    set."""
+    """The validated VolumeBackup spec, with exactly one of `volume_id`, `volume_name`, `claim_name`, `snapshot_id`."""
 
     volume_id: VolumeId | None
     volume_name: str | None
@@ -89,7 +87,7 @@ class BackupRequest(Request):
     set: SetRequest | None = None
     earlier: Earlier | None = None
     maker_tags: Mapping[str, str] = field(default_factory=dict)
-    """Tell which object made the backup; see `lineage.OBJECT_TAG`."""
+    """The tags that identify the object that created the backup; see `lineage.OBJECT_TAG`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -97,12 +95,12 @@ class BackupMemory(Memory):
     manifest_digest: str | None = None
     base_id: BackupId | None = None
     locked_until: datetime | None = field(default=None, kw_only=True)
-    """What the seal claims."""
+    """The end of the Object Lock retention, according to the commit record."""
     set: SetMemory | None = None
     loss: Loss | None = None
     """Set by the adoption of a damaged backup, and kept current by `controllers.bank.lost_backups`."""
     source_tags: Mapping[str, str] | None = None
-    """With the next field and `claim`: what `backup.source` has found."""
+    """The tags that `backup.source` has found. It also supplies `server_description` and `claim` (the PVC)."""
     server_description: str | None = None
     adopted: bool | None = None
     ignores_delete: bool | None = None
@@ -133,9 +131,9 @@ class BackupObserved(Observed):
     previous: BackupDescription | None = None
     """The last backup of this volume. Observed only until a transport is chosen."""
     set: SetFacts | None = None
-    """Observed only while the backup has a part in the snapshots of its set."""
+    """Observed only while the backup takes part in the snapshots of its set."""
     subject: Subject = field(default_factory=Subject)
-    """Observed only just before the volume is pinned."""
+    """The PVC or server of the source. Observed only just before the volume is pinned."""
     earlier: BackupDescription | None = None
     """The backup that `request.earlier` names. Observed only until it is adopted."""
     is_earlier_damaged: bool = field(default=False, kw_only=True)
@@ -144,8 +142,7 @@ class BackupObserved(Observed):
 
 @dataclass(frozen=True, slots=True)
 class PinSource(Step):
-    """Remember the id of the new backup, its site and its start, the source volume as it is now, and its claim or its
-    server."""
+    """Record the ID, site and start time of the new backup, its source volume as it is now, and its PVC or server."""
 
     source: VolumeFacts
     claim: ClaimedVolume | None = None
@@ -158,9 +155,9 @@ class PinSource(Step):
         backup_id = memory.backup_id or context.identities.mint_backup_id()
         if o.subject.gap:
             context.records.event(NOT_DESCRIBED, o.subject.gap, warning=True)
-        source, left_out = storable(self.source)
-        if left_out:
-            context.records.event(NOT_BACKED_UP, not_backed_up(left_out), warning=True)
+        source, omitted = storable(self.source)
+        if omitted:
+            context.records.event(NOT_BACKED_UP, not_backed_up(omitted), warning=True)
         return replace(
             memory,
             backup_id=backup_id,
@@ -168,7 +165,7 @@ class PinSource(Step):
             started_at=o.now,
             source=source,
             claim=self.claim,
-            source_tags={**o.subject.tags, **left_out} or None,
+            source_tags={**o.subject.tags, **omitted} or None,
             # When an existing snapshot was taken, the server may have had other volumes.
             server_description=None if o.request.snapshot_id else o.subject.server,
         )
@@ -196,12 +193,12 @@ class CreateSnapshot(Effect):
 
     def perform(self, o: BackupObserved, context: TickContext, memory: BackupMemory) -> BackupMemory:
         backup_id = known(memory.backup_id)
-        marks = _marks(o, backup_id)
+        fields = _marks(o, backup_id)
         if memory.transport is Transport.CEPH and not known(o.source).encrypted:  # it may have been retyped
-            marks["metadata"][intents.CREATOR_TAG] = o.identity.uid
+            fields["metadata"][intents.CREATOR_TAG] = o.identity.uid
         with _way_out_of_quota(memory):
-            made = context.cinder.create_snapshot(self.volume_id, name=intents.snapshot_name(backup_id), **marks)
-        return intents.answered(memory, self.intent, made.id)
+            created = context.cinder.create_snapshot(self.volume_id, name=intents.snapshot_name(backup_id), **fields)
+        return intents.answered(memory, self.intent, created.id)
 
 
 @dataclass(frozen=True, slots=True)
@@ -213,10 +210,10 @@ class CreateVolume(Effect):
     def perform(self, o: BackupObserved, context: TickContext, memory: BackupMemory) -> BackupMemory:
         backup_id = known(memory.backup_id)
         with _way_out_of_quota(memory):
-            made = context.cinder.create_volume_from_snapshot(
+            created = context.cinder.create_volume_from_snapshot(
                 self.snapshot, name=intents.volume_name(backup_id), **_marks(o, backup_id)
             )
-        return intents.answered(memory, self.intent, made.id)
+        return intents.answered(memory, self.intent, created.id)
 
 
 @dataclass(frozen=True, slots=True)
@@ -226,12 +223,12 @@ class StartTransfer(Effect):
     image: ImageFacts | Device | RbdVolume
 
     def perform(self, o: BackupObserved, context: TickContext, memory: BackupMemory) -> BackupMemory:
-        claimed = {} if memory.claim is None else to_tags(memory.claim, o.identity.namespace)
-        of_set = {} if o.request.set is None else tags_of(o.request.set, known(memory.set), known(memory.backup_id))
+        pvc_tags = {} if memory.claim is None else to_tags(memory.claim, o.identity.namespace)
+        set_tags = {} if o.request.set is None else tags_of(o.request.set, known(memory.set), known(memory.backup_id))
         is_manual_set = SET_SIZE_TAG in o.request.maker_tags and RUN_TAG not in o.request.maker_tags
         if is_manual_set and memory.set and memory.set.together:
-            of_set[SET_LEADER_TAG] = memory.set.leader
-        asked = {name: value for name, value in o.request.tags.items() if name not in MAKER_TAGS}
+            set_tags[SET_LEADER_TAG] = memory.set.leader
+        user_tags = {name: value for name, value in o.request.tags.items() if name not in MAKER_TAGS}
         context.transfers.start(
             BackupTransfer(
                 site=known(memory.site),
@@ -243,7 +240,7 @@ class StartTransfer(Effect):
                 backup_name=o.request.backup_name,
                 description=o.request.description,
                 snapshot_at=known(memory.snapshot_taken_at),
-                tags={**asked, **(memory.source_tags or {}), **claimed, **of_set, **o.request.maker_tags},
+                tags={**user_tags, **(memory.source_tags or {}), **pvc_tags, **set_tags, **o.request.maker_tags},
                 server=o.request.server or memory.server_description,
             )
         )
@@ -252,7 +249,7 @@ class StartTransfer(Effect):
 
 @dataclass(frozen=True, slots=True)
 class Seal(Effect):
-    """Commit the backup. From now on it exists."""
+    """Write the commit record. From then on the backup exists."""
 
     intent = intents.SEAL
     durable = True
@@ -270,7 +267,7 @@ class DiscardSession(Effect):
 
     intent = intents.DISCARD
     is_optional: bool = False
-    """True if the session may be left to garbage collection when the bank does not cooperate."""
+    """True if the session may be left to garbage collection when the bank refuses or keeps failing."""
 
     def perform(self, o: BackupObserved, context: TickContext, memory: BackupMemory) -> BackupMemory:
         try:
@@ -299,10 +296,10 @@ class DeleteFromBank(Effect):
 
 
 def _marks(o: BackupObserved, backup_id: BackupId) -> dict[str, Any]:
-    """Description and metadata of a temporary resource, for people and for the operator."""
-    of = f"{o.identity.namespace}/{o.identity.name}"
+    """Return the description (for people) and the metadata (for the operator) of a temporary resource."""
+    owner = f"{o.identity.namespace}/{o.identity.name}"
     return {
-        "description": f"temporary, for VolumeBackup {of}",
+        "description": f"temporary, for VolumeBackup {owner}",
         "metadata": {intents.BACKUP_TAG: backup_id, **intents.TEMPORARY},
     }
 

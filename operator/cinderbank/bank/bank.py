@@ -1,8 +1,8 @@
 """Opens a bank, and implements `ports.Bank`: what the operator and the CLI do with it.
 
-The file bank.json marks a place in a bucket as a bank and holds the bank's id. Encrypted objects are bound to this id:
-under a new one they could not be decrypted. So a new bank.json is written only where a bank has no objects, and a lost
-one is rebuilt with its old id.
+The file bank.json marks a location in a bucket as a bank and holds the bank's id. Encrypted objects are bound to this
+id: under a new one they could not be decrypted. So a new bank.json is written only where a bank has no objects, and a
+lost one is rebuilt with its old id.
 """
 
 from __future__ import annotations
@@ -55,18 +55,17 @@ from cinderbank.ports.cloud import Secret
 log = logging.getLogger(__name__)
 
 MAX_READ_MANIFESTS = 1000
-"""The maximum number of manifests that are read to find the bank's id: more of them add nothing, and reading all of a
-large bank takes hours."""
+"""Limits the search for the bank's id. More manifests add nothing, and reading all of a large bank takes hours."""
 BANK_PREFIXES = (layout.SITES, layout.KEYS, layout.second(layout.KEYS))
 """The prefixes of the objects of a bank; a single object is enough to prove that there is, or was, a bank."""
 
 
 def find_header(store: ObjectStore, *, mends: bool = False) -> BankHeader | None:
-    """Return bank.json, from either copy; None when there is no bank at this place.
+    """Return bank.json, from either copy, or None if there is no bank at this location.
 
-    With `mends` both copies are read, and a lost or damaged one is restored; a failure of that is only logged. Raises
-    InvalidSpec: BankHeaderLost when other objects of a bank exist, BankFormatUnknown when the file is foreign or of a
-    newer format. Also raises what the store raises: an outage does not mean that the place is empty.
+    With `mends`, read both copies and repair a lost or damaged one; a failed repair is only logged. Raises InvalidSpec:
+    BankHeaderLost when other objects of a bank exist, BankFormatUnknown when the file is foreign or of a newer format.
+    Also raises what the store raises: an outage does not mean that the location is empty.
     """
     try:
         return _read_header(store, mends=mends)
@@ -77,19 +76,19 @@ def find_header(store: ObjectStore, *, mends: bool = False) -> BankHeader | None
 
 
 def _read_header(store: ObjectStore, *, mends: bool) -> BankHeader | None:
-    whole: list[BankHeader] = []
+    intact: list[BankHeader] = []
 
     def parse(body: bytes) -> None:
         try:
-            whole.append(BankHeader.parse(body, layout.BANK))
+            intact.append(BankHeader.parse(body, layout.BANK))
         except Unsupported as error:
             raise _not_ours(store, error) from error
 
     try:
         (redundancy.mend if mends else redundancy.read)(store, layout.BANK, MAX_CONTROL_BYTES, parse)
     except CinderbankError as error:
-        if whole:
-            # This happens on a full store, and with S3 keys for our own site only.
+        if intact:
+            # This happens on a full store, and with S3 credentials that are limited to our own site.
             log.warning("bank.json: the other copy cannot be read or restored: %s", error)
         elif not isinstance(error, DataCorrupt):
             raise
@@ -97,23 +96,22 @@ def _read_header(store: ObjectStore, *, mends: bool) -> BankHeader | None:
             raise _header_lost(store, f"damaged ({error.message})") from error
         else:
             raise _not_ours(store, error) from error
-    if not whole and not is_empty(store, *BANK_PREFIXES):
+    if not intact and not is_empty(store, *BANK_PREFIXES):
         raise _header_lost(store, "lost")
-    return whole[0] if whole else None
+    return intact[0] if intact else None
 
 
 CORRECT_THE_PLACE = "correct its location (endpoint, bucket and prefix, or directory)"
 
 
 def no_bank(store: ObjectStore) -> InvalidSpec:
-    """The error for a place at which `find_header` has found none."""
-    why = f"{CORRECT_THE_PLACE}. {SEE_THE_PAST}"
+    advice = f"{CORRECT_THE_PLACE}. {SEE_THE_PAST}"
     if isinstance(store, PointInTimeStore) and redundancy.is_there(store.originals, layout.BANK):
-        why = (
+        advice = (
             "the bank was created after that time, or emptied before it. `cinderbank bank history` suggests a time"
             " for `at`"
         )
-    return InvalidSpec(f"{store.where()} holds no bank; {why}", reason="BankNotFound")
+    return InvalidSpec(f"{store.where()} holds no bank; {advice}", reason="BankNotFound")
 
 
 def _not_ours(store: ObjectStore, error: CinderbankError) -> InvalidSpec:
@@ -124,9 +122,9 @@ def _not_ours(store: ObjectStore, error: CinderbankError) -> InvalidSpec:
     )
 
 
-def _header_lost(store: ObjectStore, how: str) -> InvalidSpec:
+def _header_lost(store: ObjectStore, condition: str) -> InvalidSpec:
     return InvalidSpec(
-        f"there is a bank at {store.where()}, but both copies of its bank.json are {how}. No backup is lost:"
+        f"there is a bank at {store.where()}, but both copies of its bank.json are {condition}. No backup is lost:"
         " `cinderbank bank repair --run` rebuilds the file from the other objects. If the bank is being copied to"
         f" this location, wait until the copy is complete. {SEE_THE_PAST}",
         reason="BankHeaderLost",
@@ -134,8 +132,7 @@ def _header_lost(store: ObjectStore, how: str) -> InvalidSpec:
 
 
 def create_header(store: ObjectStore, now: datetime) -> BankHeader:
-    """Create a bank at an empty place (`find_header` returned None). Returns the existing bank.json when another
-    process was faster."""
+    """Create a bank where `find_header` found none. If another process was faster, return its bank.json."""
     store.put(layout.BANK, BankHeader.new(now).dump(), if_absent=True)
     # Another site may have been faster: the stored file counts, not the one that we sent.
     header = find_header(store, mends=True)
@@ -148,8 +145,8 @@ def rebuild_header(store: ObjectStore, now: datetime, bank_id: str | None = None
     """Rebuild bank.json from the other objects of the bank when both copies are lost or damaged. Idempotent.
 
     `bank_id` is the id as recorded outside of the bank (in the bank file, or in the status of a BackupBank). It decides
-    when the objects name several ids, or none. Raises InvalidSpec: BankNotFound at an empty place, BankIdUnknown with
-    the way out, BankIdMismatch when no object belongs to that bank, and BankFormatUnknown for a newer one.
+    when the objects name several ids, or none. Raises InvalidSpec: BankNotFound at an empty location, BankIdUnknown
+    with advice, BankIdMismatch when no object belongs to that bank, and BankFormatUnknown for a newer one.
     """
     where = store.where()
     try:
@@ -165,9 +162,9 @@ def rebuild_header(store: ObjectStore, now: datetime, bank_id: str | None = None
     if bank_id is None and len(ids) == 1:
         (bank_id,) = ids
     elif bank_id is None:
-        why = f"it holds objects of several banks: {listed_ids}" if ids else "no object contains its id"
+        problem = f"it holds objects of several banks: {listed_ids}" if ids else "no object contains its id"
         raise InvalidSpec(
-            f"bank.json at {where} cannot be rebuilt automatically: {why}. Set bankID in the bank configuration file"
+            f"bank.json at {where} cannot be rebuilt automatically: {problem}. Set bankID in the bank configuration file"
             " to status.bankID of a BackupBank that used this bank, and repair again",
             reason="BankIdUnknown",
         )
@@ -182,28 +179,28 @@ def rebuild_header(store: ObjectStore, now: datetime, bank_id: str | None = None
 
 
 def _bank_ids(store: ObjectStore) -> Counter[str]:
-    """Count the bank ids that the objects name: those in wrapped keys, else those in the first unencrypted manifests.
-    Manifests are listed by volume id, which is random, so these are of all ages."""
-    found: Counter[str] = Counter()
+    """Count the bank ids in the wrapped keys or, without any, in the first unencrypted manifests. Manifests are listed
+    by volume id, which is random, so this sample has backups of all ages."""
+    counts: Counter[str] = Counter()
     for name in redundancy.names(store, layout.KEYS):
         if layout.parse_wrapped_key(name) is not None:
             with suppress(DataCorrupt, Unsupported):
                 key = redundancy.read(store, name, MAX_CONTROL_BYTES, partial(WrappedKey.parse, where=name))
-                found.update([] if key is None else [key.bank_id])
-    if found:
-        return found
+                counts.update([] if key is None else [key.bank_id])
+    if counts:
+        return counts
     prefixes = [layout.backups_prefix(site) for site in state.sites(store)]
     rows = (row.key for row in redundancy.list_both(store, *prefixes))
-    for place in islice((key for key in rows if key.endswith("/manifest")), MAX_READ_MANIFESTS):
+    for copy_key in islice((key for key in rows if key.endswith("/manifest")), MAX_READ_MANIFESTS):
         with suppress(DataCorrupt, Unsupported):
-            body = store.get(place, MAX_MANIFEST_BYTES)
+            body = store.get(copy_key, MAX_MANIFEST_BYTES)
             if body is not None and not is_envelope(body):
-                found[manifests.parse(body, layout.first(place)).bank_id] += 1
-    return found
+                counts[manifests.parse(body, layout.first(copy_key)).bank_id] += 1
+    return counts
 
 
 LOOK_SECONDS = 60.0
-"""The time limit of one operation that reads much of a bank. It occupies a worker thread that other objects wait for."""
+"""The time limit of one scan of a bank, because a scan occupies a worker thread that other objects wait for."""
 
 
 @dataclass(eq=False, repr=False)
@@ -224,15 +221,15 @@ class StoredBank:
     accepts_plain: bool = False
     newest_data_key: str | None = None
     patches: bool | None = None
-    """Whether new backups store patches. None: as bank.json says."""
+    """Whether new backups store patches. None selects the setting in bank.json."""
     lock: Lock | None = None
     at: datetime | None = None
-    """Opens the bank as it was then, read-only: `store` becomes that view."""
+    """If set, `store` is replaced by a read-only view of the bank at this time."""
 
     def __post_init__(self) -> None:
         if self.at is not None:
             self.store, self.read_only = PointInTimeStore(versioned(self.store), self.at, self.now()), True
-            self.newest_data_key = None  # it may be younger
+            self.newest_data_key = None  # it may have been created after `at`
         self._can_lock = False
         self._heartbeats = HeartbeatWriter(self.store)
         self._header: BankHeader | None = None
@@ -240,11 +237,11 @@ class StoredBank:
         self._recall = SearchCache(self.now)
 
     def open(self) -> BankHeader:
-        """Read bank.json, or create it at an empty place. The result is cached.
+        """Read bank.json, or create it at an empty location. The result is cached.
 
         Restores a missing copy, unless read-only. Raises InvalidSpec: BankIdMismatch when another bank was expected (or
-        the place is empty now), BankHeaderLost when both copies are lost, BankFormatUnknown when the file is foreign or
-        of a newer format.
+        the location is empty now), BankHeaderLost when both copies are lost, BankFormatUnknown when the file is foreign
+        or of a newer format.
         """
         if self._header is not None:
             return self._header
@@ -258,11 +255,11 @@ class StoredBank:
         if found is None and expected is None:
             found = create_header(self.store, self.now())
         if found is None or expected not in (None, found.bank_id):
-            there = "no bank" if found is None else f"bank {found.bank_id}"
-            way_out = "restore the bank there" if found is None else "create a new BackupBank for this bank"
+            actual = "no bank" if found is None else f"bank {found.bank_id}"
+            advice = "restore the bank there" if found is None else "create a new BackupBank for this bank"
             raise InvalidSpec(
-                f"{where} holds {there}, but {expected} was there before; {CORRECT_THE_PLACE},"
-                f" or {way_out}. {SEE_THE_PAST}",
+                f"{where} holds {actual}, but {expected} was there before; {CORRECT_THE_PLACE},"
+                f" or {advice}. {SEE_THE_PAST}",
                 reason="BankIdMismatch",
             )
         self._header = found
@@ -306,10 +303,7 @@ class StoredBank:
         return None
 
     def require_own(self, site: str) -> None:
-        """Raise Forbidden for the objects of another site, which we may only read.
-
-        The caller's site comes from the status of a custom resource, which other people may be able to edit.
-        """
+        """Raise Forbidden unless `site` is ours. It comes from a resource's status, which others may edit."""
         if site != self.site:
             raise Forbidden(
                 f"the bank at {self.store.where()}: site {self.site} never changes objects of site {site}; use a"
@@ -326,13 +320,13 @@ class StoredBank:
         """Raise Forbidden (BankReadOnly) when the bank may not be written. Also raises what `open` raises."""
         self.open()
         if self.read_only:
-            way_out = "use its ReadWrite BackupBank, or remove readOnly from its bank configuration file or URL"
+            advice = "use its ReadWrite BackupBank, or remove readOnly from its bank configuration file or URL"
             if self.at is not None:
-                way_out = "a point-in-time view (`at`) cannot be changed"
-            raise Forbidden(f"the bank at {self.store.where()} is ReadOnly here; {way_out}", reason="BankReadOnly")
+                advice = "a point-in-time view (`at`) cannot be changed"
+            raise Forbidden(f"the bank at {self.store.where()} is ReadOnly here; {advice}", reason="BankReadOnly")
 
     def _require_backups(self) -> None:
-        """Checked before the transfer, so that a missing key or lock is reported before any work is done."""
+        """Check write access, Object Lock and keys, so that a backup fails before its transfer. May add a data key."""
         self.require_writable()
         if self.lock is not None and not self._can_lock:
             require_locking(self.store, self.site, self.lock, self.now())
@@ -397,14 +391,13 @@ class StoredBank:
         return TimedStore(self.store, self.now, seconds)
 
     def _find_at(self, site: str, backup_id: BackupId) -> BackupDescription | None:
-        sealed = state.committed(self.store, site, backup_id)
-        if sealed is None:
+        committed = state.committed(self.store, site, backup_id)
+        if committed is None:
             return None
         try:
-            return state.sealed_manifest(self.store, sealed, self.keys).description
+            return state.sealed_manifest(self.store, committed, self.keys).description
         except DataCorrupt:
-            # The backup may have been deleted since its seal was read: the tombstone is written before anything is
-            # deleted.
+            # The backup may have been deleted since it was found. A deletion writes the tombstone first.
             if state.has_tomb(self.store, site, backup_id):
                 return None
             raise
@@ -413,10 +406,10 @@ class StoredBank:
         self.open()
         store = self.within(LOOK_SECONDS)
 
-        def look(key: layout.SealKey) -> ChunksFound:
+        def check_chunks(key: layout.SealKey) -> ChunksFound:
             return find_chunks(store, *key.session, self.keys)
 
-        search = Search(store, self.site, selector, self.keys, look, self.now(), self._recall)
+        search = Search(store, self.site, selector, self.keys, check_chunks, self.now(), self._recall)
         found = search.select()
         if selector.with_history and isinstance(found, Chosen):
             return replace(found, history=search.read_history(found, self.within(LOOK_SECONDS)))
@@ -440,8 +433,8 @@ class StoredBank:
         return doubt
 
     def damaged_backups(self) -> frozenset[tuple[str, BackupId]]:
-        """Return site and id of the backups that a check or a restore drill found damaged, and that no later check
-        found whole. Raises the error of a report that cannot be read: then the list would be incomplete."""
+        """Return site and id of the backups that a check or a drill found damaged, and no later check found intact.
+        Raises the error of an unreadable report, because the result would be incomplete."""
         self.open()
         damaged: set[tuple[str, BackupId]] = set()
         for _, report in damage_reports.read_reports(self.within(LOOK_SECONDS), self.site):
@@ -462,25 +455,22 @@ class StoredBank:
         return not self.read_only
 
     def pin(self, site: str, backup_id: BackupId, reader: str) -> None:
-        """Protect a backup from deletion while it is read. Raises SourceGone (BackupNotFound) when it was deleted in
-        the meantime.
-
-        On a full or ReadOnly store no pin is written, and the backup can be read all the same.
-        """
+        """Protect a backup from deletion while it is read. Raises SourceGone (BackupNotFound) if it was deleted. On a
+        full or ReadOnly store no pin is written, and the backup can still be read."""
         self.open()
         if self.read_only:
             return
-        sealed = state.read_seal(self.store, site, backup_id)
+        committed = state.read_seal(self.store, site, backup_id)
         with suppress(StoreFull):
-            self.pin_remains(BaseRef(site, backup_id, None if sealed is None else sealed.key.volume_id), reader)
-        # As in W2 (bank.data.commit): a deletion sees only pins that were written before its tombstone.
+            self.pin_remains(BaseRef(site, backup_id, None if committed is None else committed.key.volume_id), reader)
+        # A deletion sees only pins that were written before its tombstone (rule W2 in docs/bank-format.md).
         if self._find_at(site, backup_id) is None:
             self.unpin(reader)
             raise SourceGone(f"backup {backup_id} of site {site} was deleted", reason="BackupNotFound")
 
     def pin_remains(self, base: BaseRef, reader: str) -> None:
-        """As `pin`, for what may not be a complete backup. While a pinned backup cannot be read, all chunks of its
-        volume are kept."""
+        """Pin what remains of a backup, without checking that it exists. While a pinned backup cannot be read, garbage
+        collection keeps all chunks of its volume."""
         if not self.read_only:
             self.store.put(layout.intent(self.site, reader), Intent(None, (base,)).dump())
 
@@ -488,8 +478,8 @@ class StoredBank:
     def pinned(self, pin: Callable[[str], None]) -> Iterator[str]:
         """Call `pin` with the id of a new reader, yield that id, and delete its pin at the end.
 
-        Read-only S3 keys or a full store must not prevent that a backup is read, which may be the last one: then the
-        id is empty.
+        With read-only S3 credentials or a full store, yield an empty id: they must not prevent reading a backup, which
+        may be the last one.
         """
         reader = str(uuid4())
         try:

@@ -39,7 +39,7 @@ class SessionRef(NamedTuple):
 
 
 class SealKey(PointKey):
-    """A backup and its volume: what the key of a seal contains."""
+    """Identifies a backup by site, id and volume, as the key of its commit record does."""
 
     __slots__ = ()
 
@@ -88,8 +88,7 @@ def ulid(number: int) -> str:
 
 
 def _checked(text: str, is_valid: Callable[[str], bool], what: str) -> str:
-    """Return an id that is about to become a part of a key. Raises InvalidSpec (InvalidIdentifier) when it is not
-    valid."""
+    """Return an id for use in a key. Raises InvalidSpec (InvalidIdentifier) if it is invalid."""
     if not is_valid(text):
         raise InvalidSpec(f"{text[:80]!r} is not a {what}", reason="InvalidIdentifier")
     return text
@@ -121,29 +120,27 @@ def folder(site: str, name: str) -> str:
 
 
 def intent(site: str, session: str) -> str:
-    """The key of an intent, which lists what a writing session, or a reader (a UUID), uses. One LIST shows both."""
+    """Return the key of the intent of a writing session or of a reader (a UUID). One LIST finds both kinds."""
     return folder(site, "intents") + (session if is_uuid(session) else _session(session))
 
 
 def heartbeat(site: str, session: str) -> str:
-    """The key of the heartbeat of a writing session or of a reader."""
     return folder(site, "beats") + (session if is_uuid(session) else _session(session))
 
 
 def writer(site: str, token: str) -> str:
-    """The key of the marker of an operator that writes as this site."""
+    """Return the key of the marker of an operator that writes as this site."""
     return folder(site, "writers") + _checked(token, is_uuid, "writer's id (a UUID)")
 
 
 def taken_name(site: str, namespace_uid: str, name: str) -> str:
-    """The key of the marker that a namespace has had a VolumeBackup of this name."""
+    """Return the key of the marker that a namespace has had a VolumeBackup of this name."""
     namespace = _checked(namespace_uid, is_uuid, "namespace's uid (a UUID)")
     return f"{folder(site, 'names')}{namespace}/{hashlib.sha256(f'{namespace}/{name}'.encode()).hexdigest()}"
 
 
 def probe(site: str, token: str) -> str:
-    """The key of a temporary object of the self-test; the test deletes it at its end, and one that is found later means
-    nothing."""
+    """Return the key of a temporary object that the self-test deletes at its end. A leftover one has no meaning."""
     return folder(site, "probes") + _checked(token, is_uuid, "probe token (a UUID)")
 
 
@@ -156,17 +153,17 @@ def chunk(site: str, backup_id: str, attempt: int, index: int) -> str:
 
 
 def journal_prefix(site: str, backup_id: str) -> str:
-    """The prefix of the journal: what the attempts of this session recorded about their progress."""
+    """Return the prefix of the journal: what the attempts of this session recorded about their progress."""
     return f"{folder(site, 'journal')}{_session(backup_id)}/"
 
 
 def journal(site: str, backup_id: str, attempt: int, first_index: int) -> str:
-    """The key of a journal object of one attempt; `first_index` is the first chunk that it lists."""
+    """Return the key of a journal object of one attempt; `first_index` is the first chunk that it lists."""
     return journal_prefix(site, backup_id) + _place(attempt, first_index)
 
 
 def backups_prefix(site: str, volume_id: str | None = None) -> str:
-    """The prefix of manifests, index parts and stamps, of all volumes or of one."""
+    """Return the prefix of manifests, index parts and stamps, of all volumes or of one."""
     return folder(site, "backups") + ("" if volume_id is None else f"{_volume(volume_id)}/")
 
 
@@ -187,12 +184,12 @@ def index_part(site: str, backup_id: str, volume_id: str, attempt: int, part: in
 
 
 def stamps(site: str, backup_id: str, volume_id: str, attempt: int, part: int) -> str:
-    """The key of a part of the stamps. Every release deletes a key of this form with its backup, and otherwise ignores it."""
+    """Return the key of a part of the stamps. Older releases ignore such a key, but delete it with its backup."""
     return backup_prefix(site, backup_id, volume_id) + _place(attempt, part)
 
 
 def seal_prefix(site: str, backup_id: str) -> str:
-    """The prefix of the only seal of this backup, for callers that do not know its volume."""
+    """Return the prefix of the only commit record of this backup, for callers that do not know its volume."""
     return f"{folder(site, 'seals')}{_session(backup_id)}."
 
 
@@ -205,59 +202,57 @@ def tomb(site: str, backup_id: str) -> str:
 
 
 def rolls_prefix(site: str, volume_id: str | None = None) -> str:
-    """The prefix of the rolls, of all volumes or of one."""
     return folder(site, "rolls") + ("" if volume_id is None else f"{_volume(volume_id)}/")
 
 
 def roll(site: str, backup_id: str, volume_id: str) -> str:
-    """The key of the roll that the deletion of this backup writes: the volume's backups at that moment."""
+    """Return the key of the deletion record that is written when this backup is deleted."""
     return rolls_prefix(site, volume_id) + _session(backup_id)
 
 
 def scrubs_prefix(site: str) -> str:
-    """The prefix of the damage reports of one site."""
+    """Return the prefix of the damage reports of one site."""
     return f"{SCRUBS}{_checked(site, is_site, 'site name (a DNS label)')}/"
 
 
 def scrub(site: str, run: str) -> str:
-    """The key of a report of damage that a check or a restore drill at this site found; `run` is a ULID of its own."""
+    """Return the key of a damage report from a check or a drill at this site. `run` is the report's own ULID."""
     return scrubs_prefix(site) + _checked(run, is_backup_id, "run (a ULID)")
 
 
 def wrapped_key(data_key_id: str, kek_id: str) -> str:
-    """The key of a data key, encrypted ("wrapped") by one key-encryption key (KEK)."""
+    """Return the key of a data key, encrypted ("wrapped") by one key-encryption key (KEK)."""
     data_key = _checked(data_key_id, is_data_key_id, "data key id")
     return f"{KEYS}{data_key}/{_checked(kek_id, is_kek_id, 'kek id')}"
 
 
 def retired_key(kek_id: str) -> str:
-    """The key of the marker that a key-encryption key was removed, and can never be added again."""
+    """Return the key of the marker that a key-encryption key was removed, and can never be added again."""
     return f"{KEYS}retired/{_checked(kek_id, is_kek_id, 'kek id')}"
 
 
 def spent_key(data_key_id: str) -> str:
-    """The key of the marker that a removed KEK could open this data key, so that it never encrypts again."""
+    """Return the key of the marker that a removed KEK could open this data key, so that it never encrypts again."""
     return f"{KEYS}spent/{_checked(data_key_id, is_data_key_id, 'data key id')}"
 
 
 def second(key: str) -> str:
-    """Return the key of the second copy of an object. It is below the same site, so that S3 keys limited to one site
-    may write it."""
-    place, site, rest = _of_site(key)
-    return f"{place}{site}{SECOND}{rest}"
+    """Return the key of the second copy. It is below the same site, so credentials for one site can write it."""
+    root, site, rest = _of_site(key)
+    return f"{root}{site}{SECOND}{rest}"
 
 
 def first(key: str) -> str:
     """Return the key of the first copy, given the key of either copy."""
-    place, site, rest = _of_site(key)
-    return f"{place}{site}{rest.removeprefix(SECOND)}"
+    root, site, rest = _of_site(key)
+    return f"{root}{site}{rest.removeprefix(SECOND)}"
 
 
 def _of_site(key: str) -> tuple[str, str, str]:
-    for place in (SITES, SCRUBS):
-        if key.startswith(place):
-            site, _, rest = key.removeprefix(place).partition("/")
-            return place, f"{site}/", rest
+    for root in (SITES, SCRUBS):
+        if key.startswith(root):
+            site, _, rest = key.removeprefix(root).partition("/")
+            return root, f"{site}/", rest
     return "", "", key
 
 
@@ -317,7 +312,7 @@ def parse_seal(key: str) -> SealKey | None:
 
 
 def parse_roll(key: str) -> SealKey | None:
-    """Return the backup whose deletion wrote this roll."""
+    """Return the backup whose deletion wrote this deletion record."""
     found = _roll(key)
     return SealKey(found[0], found[2], found[1]) if found else None
 
@@ -350,6 +345,5 @@ def parse_backup_object(key: str) -> BackupObject | None:
 
 
 def is_session_object(prefix: str, key: str) -> bool:
-    """Return True when a key listed under a session's chunk, journal or backup prefix has the form of an object of
-    ours."""
+    """Return True if a key below a session's chunk, journal or backup prefix has the form of a bank object."""
     return key.startswith(prefix) and _own_object(key[len(prefix) :])

@@ -1,6 +1,6 @@
 """Finds out which VolumeBackups have made the backups of our site, for a cluster that has lost these objects.
 
-Only a manifest tells, so an `OwnerScan` reads each one once, in slices, and none of a backup that still has its object.
+Only manifests record this. An `OwnerScan` reads each once, in slices, and skips backups that still have their object.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ SLICE_LISTED = 20_000
 SLICE_READ = 500
 SLICE_SECONDS = 20.0
 MOST_FOLLOWING = 50
-"""So many backups of a volume are read to find the one of a run."""
+"""At most this many backups of a volume are read to find the one that belongs to a run."""
 TAKEN_NAME = "cinderbank-name"
 
 
@@ -40,12 +40,12 @@ class _Round:
     """All backups up to this id are in `found`."""
     found: dict[BackupId, Made] = field(default_factory=dict)
     tried_again: int = 0
-    """Number of backups that could not be read before. Limited: without their key, that is all of them."""
+    """How many unreadable backups were read again. It is limited, because without the key all are unreadable."""
 
 
 class OwnerScan:
-    """The backups of one site that have no object; some 500 bytes for each. `advance` is for one thread at a time, the
-    rest for any."""
+    """Finds the backups of one site that have no VolumeBackup, and keeps about 500 bytes for each. Call `advance` from
+    one thread at a time; the other methods are thread-safe."""
 
     def __init__(self, group_of: Callable[[str], str]) -> None:
         self._group_of = group_of
@@ -60,11 +60,11 @@ class OwnerScan:
         return self._round is not None
 
     def group(self, name: str) -> list[Made]:
-        """Those whose names `group_of` maps to this one; for "" those that cannot be read."""
+        """Return the backups whose object name `group_of` maps to `name`. For "", return the unreadable ones."""
         return [each for each in self._groups.get(name, ()) if each.backup_id in self._found]
 
     def forget(self, backup_ids: Iterable[BackupId]) -> None:
-        """Drops backups that were deleted or have an object now. A later round finds them if that was wrong."""
+        """Drop backups that were deleted or have an object now. A later round finds them if that was wrong."""
         under_way = self._round
         for each in backup_ids:
             self._found.pop(each, None)
@@ -72,107 +72,106 @@ class OwnerScan:
                 under_way.found.pop(each, None)
 
     def advance(self, bank: StoredBank, has_object: Callable[[BackupId], bool], now: datetime) -> None:
-        """Reads one slice, and begins a round if none is under way. Raises what the store raises; the next call
-        continues."""
+        """Read the next slice, starting a round if necessary. Raises what the store raises; the next call continues."""
         bank.open()
-        at = self._round = self._round or _Round(now)
-        unread, cursor, is_last = self._list(bank.within(SLICE_SECONDS), bank.site, at, has_object)
+        scan = self._round = self._round or _Round(now)
+        unread, cursor, is_last = self._list(bank.within(SLICE_SECONDS), bank.site, scan, has_object)
         store = bank.within(SLICE_SECONDS)
         with closing(run_parallel(partial(_read, bank, store, key) for key in unread)) as reading, suppress(OutOfTime):
             for future in reading:
-                if (made := future.result()) is not None:
-                    at.found[made.backup_id] = made
-            at.cursor = cursor
+                if (backup := future.result()) is not None:
+                    scan.found[backup.backup_id] = backup
+            scan.cursor = cursor
             if is_last:
-                self._end(at)
+                self._end(scan)
 
     def _list(
-        self, store: ObjectStore, site: str, at: _Round, has_object: Callable[[BackupId], bool]
+        self, store: ObjectStore, site: str, scan: _Round, has_object: Callable[[BackupId], bool]
     ) -> tuple[list[SealKey], str, bool]:
-        """Returns the backups of the next slice that must be read, its last id, and whether it is the last slice."""
-        unread, cursor = list[SealKey](), at.cursor
+        """Return the backups of the next slice that must be read, its last id, and whether it is the last slice."""
+        unread, cursor = list[SealKey](), scan.cursor
         since = listing.Filter(site, since=listing.begun_at(cursor) if cursor else None)
-        keys = (key for key in listing.sealed_keys(store, since) if key.backup_id > at.cursor)
+        keys = (key for key in listing.sealed_keys(store, since) if key.backup_id > scan.cursor)
         try:
             for number, key in enumerate(keys, 1):
                 cursor = key.backup_id
-                if not has_object(key.backup_id) and key.backup_id not in at.found:
-                    known = self._found.get(key.backup_id)
-                    if known is not None and (known.name or at.tried_again == SLICE_READ):
-                        at.found[key.backup_id] = known
+                if not has_object(key.backup_id) and key.backup_id not in scan.found:
+                    cached = self._found.get(key.backup_id)
+                    if cached is not None and (cached.name or scan.tried_again == SLICE_READ):
+                        scan.found[key.backup_id] = cached
                     else:
-                        at.tried_again += known is not None
+                        scan.tried_again += cached is not None
                         unread.append(key)
                 if number == SLICE_LISTED or len(unread) == SLICE_READ:
                     return unread, cursor, False
         except OutOfTime:
-            if cursor == at.cursor:
+            if cursor == scan.cursor:
                 raise
             return unread, cursor, False  # a slow store gets smaller slices
         return unread, cursor, True
 
-    def _end(self, at: _Round) -> None:
+    def _end(self, scan: _Round) -> None:
         groups: dict[str, list[Made]] = {}
-        for made in list(at.found.values()):
-            groups.setdefault(self._group_of(made.name), []).append(made)
-        self._found, self._groups, self.as_of, self._round = at.found, groups, at.begun_at, None
+        for backup in list(scan.found.values()):
+            groups.setdefault(self._group_of(backup.name), []).append(backup)
+        self._found, self._groups, self.as_of, self._round = scan.found, groups, scan.begun_at, None
 
 
 def _read(bank: StoredBank, store: ObjectStore, key: SealKey) -> Made | None:
-    """None if it is no backup."""
+    """Read from a backup's manifest which object created it. Return None if the backup is void or gone."""
     begun_at, volume_id = listing.begun_at(key.backup_id), VolumeId(sys.intern(key.volume_id))
-    if (seen := StoredCatalog(bank).look(key, store)) is None:
+    if (described := StoredCatalog(bank).look(key, store)) is None:
         return None
-    if isinstance(seen, Unreadable):
+    if isinstance(described, Unreadable):
         return Made(key.backup_id, volume_id, begun_at, begun_at)
-    about, tags = seen.about, seen.about.tags
+    description, tags = described.about, described.about.tags
     namespace, _, name = tags.get(lineage.OBJECT_TAG, "").partition("/")
-    # Labels are read only of the claims in a backup's own namespace.
+    # A backup records the labels of a PVC only if the PVC is in the backup's own namespace.
     if not name and any(each.startswith(lineage.CLAIM_METADATA_TAG) for each in tags):
         namespace = tags.get(lineage.CLAIM_NAMESPACE_TAG, "")
 
-    def short(text: str) -> str:
+    def shorten(text: str) -> str:
         return sys.intern(text[:320])
 
     return Made(
         key.backup_id,
         volume_id,
         begun_at,
-        about.snapshot_at,
-        name=(name or about.backup_name)[:255],
+        description.snapshot_at,
+        name=(name or description.backup_name)[:255],
         is_tagged=bool(name),
-        namespace=short(namespace),
-        namespace_uid=short(tags.get(lineage.NAMESPACE_UID_TAG, "")),
-        run=short(tags.get(lineage.RUN_TAG, "")),
-        volume_name=short(about.volume_name),
-        claim=short("/".join(lineage.claim_of(tags, about.volume_metadata) or ())),
+        namespace=shorten(namespace),
+        namespace_uid=shorten(tags.get(lineage.NAMESPACE_UID_TAG, "")),
+        run=shorten(tags.get(lineage.RUN_TAG, "")),
+        volume_name=shorten(description.volume_name),
+        claim=shorten("/".join(lineage.claim_of(tags, description.volume_metadata) or ())),
     )
 
 
 def has_any_before(bank: StoredBank, moment: datetime) -> bool:
-    """True if our site has a backup that was begun before `moment`. Sends LISTs only."""
+    """Return True if our site has a backup that was begun before `moment`. Sends LISTs only."""
     bank.open()
     return any(listing.sealed_keys(bank.within(SLICE_SECONDS), listing.Filter(bank.site, until=moment)))
 
 
 def made_since(bank: StoredBank, volume_id: VolumeId, since: datetime) -> Iterable[Made]:
-    """Yields the first backups of a volume that our site began at `since` or later. One LIST if there is none."""
+    """Yield the first backups of a volume that our site began at `since` or later. One LIST if there is none."""
     bank.open()
     store, prefix = bank.within(SLICE_SECONDS), layout.backups_prefix(bank.site, volume_id)
     first = listing.first_id(since - timedelta(minutes=1))
     for backup_id in islice(state.sessions_below(store, prefix, first), MOST_FOLLOWING):
-        made = _read(bank, store, SealKey(bank.site, backup_id, volume_id))
-        if made is not None and not state.has_tomb(store, bank.site, backup_id):
-            yield made
+        backup = _read(bank, store, SealKey(bank.site, backup_id, volume_id))
+        if backup is not None and not state.has_tomb(store, bank.site, backup_id):
+            yield backup
 
 
 def take_name(bank: StoredBank, namespace_uid: str, name: str, object_uid: str) -> bool:
-    """True if this object is the first of its name, in this very namespace, to ask. Idempotent. On a ReadOnly bank every
-    object is: none of them could make a backup."""
+    """Record in the bank that this object has used its name. Return False if another object in the namespace with this
+    UID did so first. Idempotent. Always True on a ReadOnly bank, where no object could make a backup."""
     if bank.read_only:
         return True
     key, body = layout.taken_name(bank.site, namespace_uid, name), to_json({"uid": object_uid}, TAKEN_NAME)
-    there = bank.store.get(key, MAX_CONTROL_BYTES)
-    if there is None:
+    existing = bank.store.get(key, MAX_CONTROL_BYTES)
+    if existing is None:
         bank.store.put(key, body)  # a namespace has one object of a name at a time, so nobody races
-    return there in (None, body)
+    return existing in (None, body)

@@ -25,8 +25,8 @@ _Ranked = tuple[bool, BackupId, PointKey]
 
 
 class StoredCatalog:
-    """Other people write to the bank, so the size of manifests and the time are limited. Listing must end within
-    LIST_SECONDS, else Unavailable (BankTooSlow) is raised."""
+    """Lists and describes the backups of a bank. Others write to it, so manifest size and time are limited: a listing
+    that exceeds `LIST_SECONDS` raises `Unavailable` (BankTooSlow)."""
 
     def __init__(self, bank: StoredBank) -> None:
         self._bank = bank
@@ -36,10 +36,11 @@ class StoredCatalog:
         return self._bank.within(LIST_SECONDS)
 
     def newest(self, choice: Choice, passed: Set[PointKey], now: datetime) -> Newest:
+        """List the newest backups that `choice` selects, overall and for each volume. Skip the keys in `passed`."""
         self._bank.open()
         heap: list[_Ranked] = []
         still_there: set[PointKey] = set()
-        of_volumes: dict[tuple[str, VolumeId], list[_Ranked]] = {}
+        by_volume: dict[tuple[str, VolumeId], list[_Ranked]] = {}
         count, future = 0, listing.first_id(now + listing.FUTURE)
         for site in sorted(choice.sites) or state.sites(self._timed):
             for key in volume_listing.keys(self._timed, site, now, choice.since):
@@ -50,30 +51,29 @@ class StoredCatalog:
                     continue
                 count += 1
                 ranked, volume = (key.backup_id < future, key.backup_id, key), (site, key.volume_id)
-                if volume in of_volumes or len(of_volumes) < volume_listing.MOST_VOLUMES:
-                    of_volumes[volume] = sorted([ranked, *of_volumes.get(volume, ())], reverse=True)[:OF_A_VOLUME]
+                if volume in by_volume or len(by_volume) < volume_listing.MOST_VOLUMES:
+                    by_volume[volume] = sorted([ranked, *by_volume.get(volume, ())], reverse=True)[:OF_A_VOLUME]
                 heapq.heappush(heap, ranked)
                 if len(heap) > choice.limit:
                     heapq.heappop(heap)
-        volumes = tuple(tuple(key for *_, key in own) for own in sorted(of_volumes.values(), reverse=True))
+        volumes = tuple(tuple(key for *_, key in own) for own in sorted(by_volume.values(), reverse=True))
         return Newest(tuple(key for *_, key in sorted(heap, reverse=True)), count, frozenset(still_there), volumes)
 
     def look(self, key: PointKey, store: ObjectStore | None = None) -> Described | Unreadable | None:
-        """Describe a backup; None when its seal is VOID or it was deleted in the meantime. Reads through `store`, if
-        given, which may limit the time."""
+        """Describe a backup, or return None if it is void or was deleted. Pass a `store` to limit the time."""
         self._bank.open()
         store = self._bank.store if store is None else store
         try:
             keys = self._bank.keys
-            if (sealed := state.read_ok_seal(store, *key)) is None:
+            if (committed := state.read_ok_seal(store, *key)) is None:
                 return None
-            manifest = state.sealed_manifest(store, sealed, keys, state.MAX_CATALOG_MANIFEST_BYTES)
+            manifest = state.sealed_manifest(store, committed, keys, state.MAX_CATALOG_MANIFEST_BYTES)
         except CinderbankError as error:
             if state.is_of_store(error):
                 raise
             return Unreadable(error.reason, error.message)
         is_encrypted = manifest.hash_key is not None
-        return Described(manifest.description, is_encrypted, sealed.seal.locked_until, manifest.fingerprint)
+        return Described(manifest.description, is_encrypted, committed.seal.locked_until, manifest.fingerprint)
 
     def damaged(self, among: Set[PointKey]) -> frozenset[PointKey]:
         return frozenset(key for key in damage_reports.damaged_keys(self._timed, self._bank.site) if key in among)

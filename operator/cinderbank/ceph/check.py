@@ -17,31 +17,31 @@ from cinderbank.ports.ceph import CephAccess
 
 @dataclass(frozen=True, slots=True)
 class Permissions:
-    """What a key may do in the whole of one pool."""
+    """What a key may do with every object of one pool."""
 
     reads: bool
     writes: bool
 
 
 def require_libraries() -> None:
-    """Raises Unsupported (CephUnusable) unless librados and librbd have every function that is used."""
+    """Raise Unsupported (CephUnusable) unless librados and librbd have every function that is used."""
     call("rados_version", None, None, None)
 
 
 def permissions(access: CephAccess, pools: Sequence[str]) -> dict[str, Permissions | None]:
-    """A pool that does not exist has None. Raises as `cluster.translated`."""
+    """Return the key's permissions by pool; None for a missing pool. Raises as `translate_ceph_errors`."""
     with connect(access) as cluster:
         return {name: _probe(cluster, name) for name in pools}
 
 
 def _probe(cluster: c_void_p, name: str) -> Permissions | None:
     # An OSD checks the capabilities before it looks for the object, and no object has this name.
-    absent = f"cinderbank-probe.{uuid.uuid4()}".encode()
+    absent_object = f"cinderbank-probe.{uuid.uuid4()}".encode()
     try:
         with open_pool(cluster, name) as pool, translated(f"probe Ceph pool {name}"):
             return Permissions(
-                reads=_is_permitted("rados_exec", pool, absent, b"rbd", b"get_id", None, 0, None, 0),
-                writes=_is_permitted("rados_remove", pool, absent),
+                reads=_is_permitted("rados_exec", pool, absent_object, b"rbd", b"get_id", None, 0, None, 0),
+                writes=_is_permitted("rados_remove", pool, absent_object),
             )
     except Unsupported as error:
         if isinstance(error.__cause__, FileNotFoundError):

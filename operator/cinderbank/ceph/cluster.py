@@ -14,7 +14,7 @@ from cinderbank.ports.ceph import CEPH_UNAVAILABLE, CEPH_UNUSABLE, CephAccess
 from cinderbank.process import secret_files
 
 _TIMEOUTS_SECONDS = {"client_mount_timeout": "15", "rados_mon_op_timeout": "30", "rados_osd_op_timeout": "120"}
-"""ceph.conf can change them. An OSD that has failed is replaced after about 30 seconds."""
+"""Defaults that ceph.conf can override. An OSD that has failed is replaced after about 30 seconds."""
 _OVERRIDES = {
     "keyring": "/dev/null",
     "admin_socket": "",
@@ -51,7 +51,7 @@ def translated(action: str) -> Iterator[None]:
 
 @contextmanager
 def connect(access: CephAccess) -> Iterator[c_void_p]:
-    """Yield the handle of the cluster. Raises as `translated`."""
+    """Yield the handle of the cluster. Raises as `translate_ceph_errors`."""
     cluster = c_void_p()
     with translated(f"create the Ceph client {access.client}"):
         call("rados_create2", byref(cluster), b"ceph", access.client.encode(), 0)
@@ -85,7 +85,7 @@ def _configure(cluster: c_void_p, access: CephAccess) -> None:
 
 
 def _load_conf(cluster: c_void_p, text: str) -> bool:
-    """Return False if Ceph cannot parse the text."""
+    """Load `text` as ceph.conf, on top of the default timeouts. Return False if Ceph cannot parse it."""
     # Of two values in one section, Ceph takes the later one. The empty line ends a line that a backslash continues.
     defaults = "".join(f"{name} = {seconds}\n" for name, seconds in _TIMEOUTS_SECONDS.items())
     with secret_files({"ceph.conf": f"[global]\n{defaults}{text}\n".encode()}) as folder:
@@ -100,7 +100,7 @@ def _load_conf(cluster: c_void_p, text: str) -> bool:
 
 @contextmanager
 def open_pool(cluster: c_void_p, pool: str | int) -> Iterator[c_void_p]:
-    """Yield the I/O context of the pool with this name or id. Raises as `translated`."""
+    """Yield the I/O context of the pool with this name or id. Raises as `translate_ceph_errors`."""
     context = c_void_p()
     with translated(f"open Ceph pool {pool}"):
         if isinstance(pool, str):

@@ -27,12 +27,12 @@ class CephFiles:
 
     @cached_property
     def access(self) -> CephAccess:
-        """The files are read only once, because they may be pipes. Raises as `read_access`."""
+        """The parsed files. They are read only once, because they may be pipes. Raises as `read_access`."""
         return read_access(Path(self.conf).stem, Path(self.conf), Path(self.keyring), self.pools)
 
 
 def read_access(name: str, conf: Path, keyring: Path, pools: Sequence[str]) -> CephAccess:
-    """Raises InvalidSpec (CephUnusable), which names the file and never quotes it."""
+    """Read a ceph.conf and a keyring. Raises InvalidSpec (CephUnusable), which names the file and never quotes it."""
     text = read_text(keyring)
     clients, keys = _CLIENT.findall(text), _KEY.findall(text)
     if len(clients) != 1 or len(keys) != 1:

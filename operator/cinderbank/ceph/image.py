@@ -44,7 +44,7 @@ class Layout:
     """Contains the id of the image."""
     object_bytes: int
     ancestors: tuple[str, ...]
-    """The snapshot that it is a clone of, then the parent of that one, and so on, by ids."""
+    """The ids of the snapshot that the image is a clone of, then of that snapshot's parent, and so on."""
     overlap_bytes: int
     """Below this offset, an object that does not exist has the data of the parent."""
     is_standard: bool
@@ -52,7 +52,7 @@ class Layout:
 
 
 class Image:
-    """An open image or snapshot. Thread-safe. Methods raise as `cluster.translated`."""
+    """An open image or snapshot. Thread-safe. Methods raise as `translate_ceph_errors`."""
 
     def __init__(self, cluster: c_void_p, pool: c_void_p, handle: c_void_p, volume: RbdVolume) -> None:
         self.cluster, self._pool, self._handle, self._volume = cluster, pool, handle, volume
@@ -101,23 +101,23 @@ class Image:
             call("rbd_flush", self._handle)
 
     def require_unchanged(self) -> None:
-        """Raise unless the snapshot still exists with the same ancestors. Ceph tells a read-only client nothing when one
-        of them is deleted, and its reads then return other data without an error."""
-        with ExitStack() as opened:
-            self.reopen(opened)
+        """Raise unless the snapshot still exists with the same ancestors. Ceph does not notify a read-only client when
+        one of them is deleted, and its reads then return other data without an error."""
+        with ExitStack() as stack:
+            self.reopen(stack)
 
-    def reopen(self, opened: ExitStack) -> Image:
-        """Open the snapshot a second time, until `opened` ends. Raises as `require_unchanged`."""
-        again = _open(opened, self.cluster, self._pool, self._volume, writes=False)
-        if again is None or (again.snapshot_number, again.layout) != (self.snapshot_number, self.layout):
+    def reopen(self, stack: ExitStack) -> Image:
+        """Open the snapshot a second time, until `stack` is closed. Raises as `require_unchanged`."""
+        reopened = _open(stack, self.cluster, self._pool, self._volume, writes=False)
+        if reopened is None or (reopened.snapshot_number, reopened.layout) != (self.snapshot_number, self.layout):
             message = (
                 f"{self.name} or an image that it is a clone of was deleted, demoted or flattened while it was read"
             )
             raise Unavailable(message, reason=CEPH_UNAVAILABLE)
-        return again
+        return reopened
 
     def has_data(self) -> bool:
-        """True if any object of the image or of its parent exists."""
+        """Return True if any object of the image or of its parent exists."""
         stop_at_data = ExtentCallback(lambda offset, length, exists, _: -errno.EEXIST if exists else 0)
         with translated(f"list the data of {self.name}"):
             try:
@@ -127,7 +127,7 @@ class Image:
         return bool(self.layout.ancestors)
 
     def has_other_clients(self) -> bool:
-        """True if another client, except rbd-mirror, has the image open for writing. One that has died counts for
+        """Return True if another client, except rbd-mirror, has the image open for writing. A dead client counts for
         30 seconds more."""
         watchers, count = (Watcher * _MOST_WATCHERS)(), c_size_t(_MOST_WATCHERS)
         with translated(f"list the watchers of {self.name}"):
@@ -150,7 +150,7 @@ class Image:
         return None
 
     def set_metadata(self, key: str, value: str | None) -> None:
-        """None removes the key."""
+        """Set a metadata key of the image, or remove the key if `value` is None."""
         with translated(f"write the metadata of {self.name}"):
             if value is None:
                 call("rbd_metadata_remove", self._handle, key.encode())
@@ -162,7 +162,7 @@ class Image:
 def open_image(
     volume: RbdVolume, *, writes: bool = False, may_be_copy: Callable[[Image], bool] = lambda _: False
 ) -> Iterator[Image]:
-    """Open the only primary image of the volume. Raises as `ImageSearch.only_location` and `cluster.translated`.
+    """Open the only primary image of the volume. Raises as `ImageSearch.only_location` and `translate_ceph_errors`.
 
     If a pool cannot be searched, `may_be_copy` decides whether the image is refused. The default suits a volume or a
     snapshot that Cinder has just created, so that one lost cluster does not stop the work in the others.
@@ -172,19 +172,19 @@ def open_image(
     if location.access.is_search_only:
         message = f"{name} is in {location}, whose Secret has no usable write.keyring; add one (docs/ceph.md)"
         raise Unsupported(message, reason=CEPH_UNUSABLE)
-    with connect(location.access) as cluster, open_pool(cluster, location.pool) as pool, ExitStack() as opened:
-        image = _open(opened, cluster, pool, volume, writes=writes)
+    with connect(location.access) as cluster, open_pool(cluster, location.pool) as pool, ExitStack() as stack:
+        image = _open(stack, cluster, pool, volume, writes=writes)
         if image is None:
             raise Unavailable(f"{name} in {location} has just been deleted or demoted", reason=CEPH_UNAVAILABLE)
         if (error := search.incomplete_error()) and may_be_copy(image):
             raise error
         # An ancestor may have been flattened after librbd opened it and before it was listed.
-        yield image.reopen(opened) if volume.snapshot_id and image.layout.ancestors else image
+        yield image.reopen(stack) if volume.snapshot_id and image.layout.ancestors else image
 
 
-def _open(opened: ExitStack, cluster: c_void_p, pool: c_void_p, volume: RbdVolume, *, writes: bool) -> Image | None:
+def _open(stack: ExitStack, cluster: c_void_p, pool: c_void_p, volume: RbdVolume, *, writes: bool) -> Image | None:
     with translated(f"open {image_name(volume)}"):
-        handle = open_by_name(opened, pool, volume, writes=writes)
+        handle = open_by_name(stack, pool, volume, writes=writes)
         return None if handle is None or is_non_primary(handle) else Image(cluster, pool, handle, volume)
 
 
@@ -194,12 +194,12 @@ def _ancestors(cluster: c_void_p, child: c_void_p) -> tuple[str, ...]:
         call("rbd_get_parent", child, byref(image), byref(snapshot))
     except FileNotFoundError:
         return ()
-    with ExitStack() as opened:
-        opened.callback(call, "rbd_linked_image_spec_cleanup", byref(image))
-        opened.callback(call, "rbd_snap_spec_cleanup", byref(snapshot))
-        pool = opened.enter_context(open_pool(cluster, image.pool_id))
+    with ExitStack() as stack:
+        stack.callback(call, "rbd_linked_image_spec_cleanup", byref(image))
+        stack.callback(call, "rbd_snap_spec_cleanup", byref(snapshot))
+        pool = stack.enter_context(open_pool(cluster, image.pool_id))
         # An image or a snapshot in the trash can be opened only by its id.
         call("rbd_open_by_id_read_only", pool, image.image_id, byref(parent), None)
-        opened.callback(close_handle, parent)
+        stack.callback(close_handle, parent)
         call("rbd_snap_set_by_id", parent, snapshot.id)
         return (f"{image.pool_id}/{image.image_id.decode()}@{snapshot.id}", *_ancestors(cluster, parent))

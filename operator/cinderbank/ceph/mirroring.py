@@ -19,7 +19,7 @@ _PING_MILLISECONDS = 1000
 
 
 def is_non_primary(image: c_void_p) -> bool:
-    """True for a mirror or a demoted image, also while mirroring is being enabled or disabled. A mirror gets its
+    """Return True for a mirror or a demoted image, also while mirroring is being enabled or disabled. A mirror gets its
     snapshots before their data."""
     features, info = c_uint64(), MirrorInfo()
     call("rbd_get_features", image, byref(features))
@@ -41,7 +41,7 @@ def mirror_daemon_ids(pool: c_void_p) -> set[int]:
     except FileNotFoundError:
         return set()
     except TimeoutError:
-        if not reply.value:  # the OSD is silent, not a watcher
+        if not reply.value:  # the OSD itself timed out, not just a watcher
             raise
     encoded = string_at(reply, length.value)
     call("rados_buffer_free", reply)
@@ -49,7 +49,7 @@ def mirror_daemon_ids(pool: c_void_p) -> set[int]:
 
 
 def _notified_ids(reply: BytesIO) -> Iterator[int]:
-    """Yield the clients that have answered, then those that have not. rados/librados.h specifies the format."""
+    """Yield the ids of the clients that responded, then of the others. rados/librados.h specifies the format."""
     for _ in range(int.from_bytes(reply.read(4), "little")):
         client_id, _cookie, payload_bytes = struct.unpack("<QQI", reply.read(20))
         reply.read(payload_bytes)

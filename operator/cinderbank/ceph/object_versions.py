@@ -27,7 +27,7 @@ Version = tuple[int, int, int] | None
 
 
 def chunk_stamps(image: Image, geometry: Geometry) -> Iterator[bytes]:
-    """Yield the stamp of every chunk in order. The layout MUST be standard. Raises as `cluster.translated`."""
+    """Yield the stamp of every chunk in order. The layout must be standard. Raises as `translate_ceph_errors`."""
     layout, identity = image.layout, repr(astuple(image.layout))
     object_count = -(-image.size_bytes // layout.object_bytes)
     fetched, versions = range(0), list[Version]()
@@ -37,9 +37,9 @@ def chunk_stamps(image: Image, geometry: Geometry) -> Iterator[bytes]:
         if end > fetched.stop:
             fetched = range(first, min(max(end, first + _OBJECTS_AT_ONCE), object_count))
             versions = _versions(image, fetched)
-        own = versions[first - fetched.start : end - fetched.start]
-        is_hole = not any(own) and offset >= layout.overlap_bytes
-        yield HOLE if is_hole else stamp_of(f"{identity} {offset} {length} {own}")
+        chunk_versions = versions[first - fetched.start : end - fetched.start]
+        is_hole = not any(chunk_versions) and offset >= layout.overlap_bytes
+        yield HOLE if is_hole else stamp_of(f"{identity} {offset} {length} {chunk_versions}")
 
 
 def image_stamp(image: Image) -> str:

@@ -1,6 +1,6 @@
 """Finds the RBD image of a Cinder volume by its name.
 
-Cinder tells only administrators where a volume is. Mirroring, a forced failover and an interrupted migration all leave
+Cinder shows only administrators where a volume is. Mirroring, a forced failover and an interrupted migration all leave
 the same name in several pools, so every pool is searched.
 """
 
@@ -38,7 +38,7 @@ class ImageSearch:
         self._remarks: list[str] = []
         """Mirrors and missing pools, which may explain why there is no primary image."""
         self._pools: dict[tuple[str, str], Unsupported | None] = {}
-        """By fsid and name, because a pool can be configured twice. None once it has been searched."""
+        """Each pool's error, or None once it is searched. By fsid and name, as a pool can be configured twice."""
         self._errors: list[CinderbankError] = []
         for access in volume.clusters:
             try:
@@ -48,7 +48,7 @@ class ImageSearch:
         self._errors.extend(filter(None, self._pools.values()))
 
     def _search_cluster(self, access: CephAccess) -> None:
-        """A timeout ends the search of this cluster."""
+        """Search the cluster's pools that are not searched yet. A timeout ends the search of this cluster."""
         with connect(access) as cluster, translated(f"identify Ceph cluster {access.name}"):
             fsid = call_for_text("rados_cluster_fsid", cluster)
             for pool in access.pools:
@@ -56,11 +56,11 @@ class ImageSearch:
                     self._pools[fsid, pool] = self._search_pool(cluster, Location(access, pool))
 
     def _search_pool(self, cluster: c_void_p, location: Location) -> Unsupported | None:
-        """Return Ceph's refusal if the pool may have the image, but cannot be searched."""
+        """Record the image if the pool has it. Return the error if the pool may have it, but cannot be searched."""
         try:
-            with ExitStack() as opened, translated(f"look for {self._name} in {location}"):
-                pool = opened.enter_context(open_pool(cluster, location.pool))
-                handle = open_by_name(opened, pool, self._volume, writes=False)
+            with ExitStack() as stack, translated(f"look for {self._name} in {location}"):
+                pool = stack.enter_context(open_pool(cluster, location.pool))
+                handle = open_by_name(stack, pool, self._volume, writes=False)
                 if handle and is_non_primary(handle):
                     self._remarks.append(
                         f"{self._name} in {location} is a non-primary mirror; configure the cluster that has the"
@@ -75,8 +75,8 @@ class ImageSearch:
         return None
 
     def only_location(self) -> Location:
-        """Return where the only image is that is primary or not mirrored. Raises Unsupported (CephUnusable) if there
-        are several or none, but Unavailable if there is none and a cluster may answer later."""
+        """Return the location of the only image that is primary or not mirrored. Raises Unsupported (CephUnusable) if
+        there are several or none, but Unavailable if there is none and a cluster may respond later."""
         if len(self._primaries) > 1:
             raise Unsupported(
                 f"{self._name} exists in {' and in '.join(map(str, self._primaries))}, so none of them is used; rename"
@@ -92,7 +92,7 @@ class ImageSearch:
         raise Unsupported(message, reason=CEPH_UNUSABLE)
 
     def incomplete_error(self) -> CinderbankError | None:
-        """Return None if every pool was searched."""
+        """Return the error that the image may be a leftover copy, or None if every pool was searched."""
         message = (
             f"{self._name} in {self.only_location()} may be a leftover copy, because not every pool could be searched;"
             f" restore the access, or remove the lost cluster or pool from ceph.clusters ({_MANUAL})"
@@ -106,14 +106,14 @@ class ImageSearch:
         return Unsupported(message, reason=CEPH_UNUSABLE)
 
 
-def open_by_name(opened: ExitStack, pool: c_void_p, volume: RbdVolume, *, writes: bool) -> c_void_p | None:
-    """Return a handle that is valid until `opened` ends, or None if the pool lacks the name. Raises OSError."""
+def open_by_name(stack: ExitStack, pool: c_void_p, volume: RbdVolume, *, writes: bool) -> c_void_p | None:
+    """Return a handle that is valid until `stack` is closed, or None if the pool lacks the name. Raises OSError."""
     handle, function = c_void_p(), "rbd_open" if writes else "rbd_open_read_only"
     try:
         call(function, pool, f"volume-{volume.volume_id}".encode(), byref(handle), snapshot_name(volume))
     except FileNotFoundError:
         return None
-    opened.callback(close_handle, handle)
+    stack.callback(close_handle, handle)
     return handle
 
 
@@ -127,5 +127,5 @@ def snapshot_name(volume: RbdVolume) -> bytes | None:
 
 
 def image_name(volume: RbdVolume) -> str:
-    """For messages."""
+    """Return the name of the image or snapshot as messages show it."""
     return f"RBD image volume-{volume.volume_id}" + (f"@snapshot-{volume.snapshot_id}" if volume.snapshot_id else "")

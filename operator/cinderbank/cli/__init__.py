@@ -1,4 +1,4 @@
-"""The command line `cinderbank`. registry.py lists the commands; each has a file of its name."""
+"""The `cinderbank` CLI. registry.py lists the commands and the module of each."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ USAGE_ERROR = USAGE
 
 
 def main(argv: Sequence[str] | None = None) -> int:
-    """Runs one command and returns its exit code. That is never 0 if a part of stdout was lost."""
+    """Run one command and return its exit code, which is never 0 if a part of stdout was lost."""
     with streams.protected():
         try:
             return run(sys.argv[1:] if argv is None else argv) or _code_of_output()
@@ -32,5 +32,5 @@ def _code_of_output() -> int:
 
 
 def complete_for_kubectl() -> int:
-    """The program kubectl_complete-cinderbank, which kubectl asks to complete the arguments of its plugin."""
+    """Run kubectl_complete-cinderbank, the program that kubectl calls to complete the arguments of its plugin."""
     return main(["__complete", *sys.argv[1:]])

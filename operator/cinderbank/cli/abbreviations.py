@@ -24,12 +24,12 @@ RELEASED = {
 
 
 def expand(command: str, original_names: Collection[str], words: Sequence[str]) -> list[str]:
-    """Writes out each abbreviation that is in RELEASED, or unique among the original names of the command's options.
+    """Expand each abbreviation that is in `RELEASED`, or unique among the original names of the command's options.
 
     This cannot change a value: before `--`, argparse reads every word that abbreviates an option as that option.
     """
 
-    def expanded(word: str) -> str:
+    def expand_word(word: str) -> str:
         prefix, equals, value = word.partition("=")
         if not prefix.startswith("--") or prefix == "--":
             return word
@@ -37,5 +37,5 @@ def expand(command: str, original_names: Collection[str], words: Sequence[str]) 
         name = matches[0] if len(matches) == 1 else RELEASED.get(command, {}).get(prefix, prefix)
         return f"{name}{equals}{value}"
 
-    head = [expanded(word) for word in takewhile("--".__ne__, words)]
+    head = [expand_word(word) for word in takewhile("--".__ne__, words)]
     return [*head, *words[len(head) :]]

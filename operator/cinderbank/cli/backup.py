@@ -28,7 +28,6 @@ from cinderbank.lineage import BATCH_TAG, RUN_SIZE_TAG
 from cinderbank.policy.volume_selection import Pattern, select
 
 MOST_TAGS = 32
-"""Of a VolumeBackup."""
 
 
 @options(
@@ -68,17 +67,17 @@ def backup(arguments: argparse.Namespace) -> int:
             raise InvalidSpec("name what to back up, or use --all-volumes; `cinderbank backup --help` has examples")
         backend.require_writable(backup_spec(request, {}, bank, credentials))
         if arguments.server:
-            for label, own in backend.server_backups(arguments.server).items():
-                specs[label] = own | backup_spec(request, own["source"], bank, credentials)
-        named = _named(backend, arguments)
+            for label, fields in backend.server_backups(arguments.server).items():
+                specs[label] = fields | backup_spec(request, fields["source"], bank, credentials)
+        lookup = _named(backend, arguments)
         if arguments.all:
-            specs = {key: backup_spec(request, {"volumeID": key}, bank, credentials) for key in named.volumes}
-        problems = {label: it for label, it in named.problems.items() if not _has_begun(backend, specs[label])}
+            specs = {key: backup_spec(request, {"volumeID": key}, bank, credentials) for key in lookup.volumes}
+        problems = {label: it for label, it in lookup.problems.items() if not _has_begun(backend, specs[label])}
         if arguments.dry_run or problems:
-            return _show(specs, named, problems, arguments)
+            return _show(specs, lookup, problems, arguments)
         kube_context.announce()
-        if named.project:
-            say(f"Cloud: {named.project.whereabouts}")
+        if lookup.project:
+            say(f"Cloud: {lookup.project.whereabouts}")
         backend.prepare(VOLUME_BACKUP)
         # The batch makes these backups one run. A local backup has none, because its spec identifies it when it resumes.
         members = [label for label, spec in specs.items() if "set" not in spec and len(arguments.tag) < MOST_TAGS]
@@ -88,7 +87,7 @@ def backup(arguments: argparse.Namespace) -> int:
         }
         orders = []
         for label, spec in specs.items():
-            name = named.volumes[label].name if label in named.volumes else ""
+            name = lookup.volumes[label].name if label in lookup.volumes else ""
             body = new(VOLUME_BACKUP, (arguments.all and name) or label, spec, name)
             is_batch = len(members) > 1 and label in members and not backend.is_local
             orders.append(Order(spec, merged(batch, body) if is_batch else body))
@@ -96,42 +95,42 @@ def backup(arguments: argparse.Namespace) -> int:
 
 
 def _named(backend: Backend, arguments: argparse.Namespace) -> Named:
-    """Volumes and problems have the labels of their specs."""
+    """Look up the volumes and PVCs to back up. The results are keyed by the labels of their specs."""
     if arguments.all:
         project = backend.project()
         return Named(project, _all_of(project, arguments.exclude), {})
     if any(field.removeprefix("spec.").startswith(("source", "backupID", "cloudCred")) for field, _ in arguments.set):
-        return Named(None, {}, {})  # the names may be mere labels, or of another project
+        return Named(None, {}, {})  # with --set, the names may be only labels, or belong to another project
     if arguments.volumes:
-        named = resolved(backend, "backup", arguments.volumes)
+        lookup = resolved(backend, "backup", arguments.volumes)
     else:
-        named = Named(project_if_reachable(backend) if arguments.dry_run else None, {}, {})
+        lookup = Named(project_if_reachable(backend) if arguments.dry_run else None, {}, {})
     for name in backend.missing_claims(arguments.claim):
         message = f"namespace {backend.namespace} has no PersistentVolumeClaim {name!r}"
-        named.problems[f"claim/{name}"] = Problem("ClaimNotFound", message, "", "`kubectl get pvc` lists the PVCs.")
-    return named
+        lookup.problems[f"claim/{name}"] = Problem("ClaimNotFound", message, "", "`kubectl get pvc` lists the PVCs.")
+    return lookup
 
 
 def _all_of(project: Project, excluded: list[str]) -> dict[str, VolumeFacts]:
-    left_out = Pattern(frozenset(each.lower() for each in excluded), tuple(excluded))
-    found = select(project.volumes, Pattern(names=("*",)), left_out).volumes
+    exclusion = Pattern(frozenset(each.lower() for each in excluded), tuple(excluded))
+    found = select(project.volumes, Pattern(names=("*",)), exclusion).volumes
     if not found:
         raise InvalidSpec(f"there is no volume to back up in {project.whereabouts}")
     return {each.id: each for each in found}
 
 
 def _has_begun(backend: Backend, spec: Raw) -> bool:
-    """An interrupted backup goes on with its snapshot, whatever has happened to the name since."""
+    """Return True if an interrupted backup has this spec. It resumes with its snapshot even if the name is gone."""
     with suppress(InvalidSpec):  # there is no bank yet
         return backend.unfinished(spec) is not None
     return False
 
 
 def _show(
-    specs: Mapping[str, Raw], named: Named, problems: Mapping[str, Problem], arguments: argparse.Namespace
+    specs: Mapping[str, Raw], lookup: Named, problems: Mapping[str, Problem], arguments: argparse.Namespace
 ) -> int:
-    rows = [_row(label, named.volumes.get(label)) for label in specs if label not in problems]
-    clouds = [named.project.whereabouts] if named.project else []
+    rows = [_row(label, lookup.volumes.get(label)) for label in specs if label not in problems]
+    clouds = [lookup.project.whereabouts] if lookup.project else []
     show_sheet(PlanTable("volume volumeID sizeBytes", rows * arguments.dry_run, [], problems, clouds), arguments)
     if not arguments.dry_run:
         say("Nothing was backed up.")

@@ -1,4 +1,4 @@
-"""Finds the one backup that a command reads straight from the bank: by volume, claim, id or object."""
+"""Finds the backup that a command reads directly from the bank, by volume, PVC, backup ID or object."""
 
 from __future__ import annotations
 
@@ -43,41 +43,41 @@ _WORDS = (
     (r"\bvolumeID\b", "the volume's ID"),
     (r"\bbackupID\b", "its ID"),
 )
-"""A search speaks of the fields of a VolumeRestore."""
+"""Translates the VolumeRestore fields in the messages of a backup search into CLI terms."""
 
 
 @contextmanager
 def one_backup(given: str, arguments: argparse.Namespace) -> Iterator[tuple[StoredBank, BackupReader]]:
-    """Says on stderr which backup it is. Within the block SIGTERM and SIGHUP raise SystemExit, so that its pin is deleted.
-    Raises InvalidSpec, SourceGone, and what the bank raises."""
-    place, site, namespace, may_be_copy = arguments.bank, arguments.site, "", False
+    """Yield the bank and a reader of the backup that `given` selects, and name it on stderr. SIGTERM and SIGHUP raise
+    SystemExit in the block, so that the pin is deleted. Raises InvalidSpec, SourceGone, and the bank's errors."""
+    location, site, namespace, may_be_copy = arguments.bank, arguments.site, "", False
     if arguments.as_of and (given.startswith(OBJECTS) or layout.is_backup_id(given)):
         raise InvalidSpec(f"{given} is a specific backup; with --as-of, name the volume instead")
-    if isinstance(place, ClusterBank):
+    if isinstance(location, ClusterBank):
         from cinderbank.cli.bank_config import from_cluster  # the Kubernetes client takes a second to load
 
-        namespace = from_cluster.namespace_of(place)
+        namespace = from_cluster.namespace_of(location)
         if given.startswith(OBJECTS):
-            may_be_copy = bool(place.name)
-            place, site, given = from_cluster.backup_of(place, given)
+            may_be_copy = bool(location.name)
+            location, site, given = from_cluster.backup_of(location, given)
     elif given.startswith(OBJECTS):
         raise InvalidSpec(f"{given} needs a cluster; without one, specify the volume or the backup ID")
-    with cleanup_on_termination(), open_bank(place, writes=True, at=arguments.at) as bank:
+    with cleanup_on_termination(), open_bank(location, writes=True, at=arguments.at) as bank:
         if may_be_copy:
             given = newest_copy(bank.store, site, BackupId(given))
         elif not layout.is_backup_id(given):
             site, given = newest_backup(bank, given, namespace, site, arguments.as_of)
         reader = open_backup(bank, BackupId(given), site)
-        about = reader.manifest.description
-        volume, moment = about.volume_name or about.volume_id, f"{about.snapshot_at:%Y-%m-%d %H:%M:%S}Z"
-        say(f"Backup {about.backup_id} of {volume} at {about.site}, from {moment}.")
+        info = reader.manifest.description
+        volume, moment = info.volume_name or info.volume_id, f"{info.snapshot_at:%Y-%m-%d %H:%M:%S}Z"
+        say(f"Backup {info.backup_id} of {volume} at {info.site}, from {moment}.")
         yield bank, reader
 
 
 def newest_backup(
     bank: StoredBank, given: str, namespace: str, site: str | None, as_of: datetime | None = None
 ) -> tuple[str, BackupId]:
-    """Site and id of the newest backup of a volume or claim. Prints the warnings of the search. Raises SourceGone."""
+    """Return the site and ID of the newest backup of a volume or PVC, and print any warnings. Raises SourceGone."""
     chosen = _newest(bank, given, namespace, site, as_of)
     for each in chosen.warnings:
         say(f"Warning: {each.message}")
@@ -85,7 +85,7 @@ def newest_backup(
 
 
 def _newest(bank: StoredBank, given: str, namespace: str, site: str | None, as_of: datetime | None) -> Chosen:
-    """A name that no volume has may be that of a claim."""
+    """Select the newest backup of a volume or PVC. A name that matches no volume is tried as a PVC name."""
     if given.startswith(CLAIM):
         tags = _claim_tags(bank, given.partition("/")[2], namespace, site, as_of)
         if tags is None:
@@ -99,14 +99,14 @@ def _newest(bank: StoredBank, given: str, namespace: str, site: str | None, as_o
         found = bank.select(BackupSelector(volume_name=given, site=site, as_of=as_of))
         if not isinstance(found, Chosen) and found.reason == "NoBackupFits":
             tags = _claim_tags(bank, given, namespace, site, as_of)
-            of_claim = bank.select(BackupSelector(tags=tags, site=site, as_of=as_of)) if tags else found
-            if isinstance(of_claim, Chosen):
+            by_pvc = bank.select(BackupSelector(tags=tags, site=site, as_of=as_of)) if tags else found
+            if isinstance(by_pvc, Chosen):
                 say(f"No backup of a volume {given} matches, so the PVC {given} is used.")
-                found = of_claim
+                found = by_pvc
     if not isinstance(found, Chosen):
         message = found.message
-        for of_restore, ours in _WORDS:
-            message = re.sub(of_restore, ours, message)
+        for pattern, replacement in _WORDS:
+            message = re.sub(pattern, replacement, message)
         raise SourceGone(f"{given}: {message}. `cinderbank bank list` lists the backups", reason=found.reason)
     return found
 
@@ -114,12 +114,12 @@ def _newest(bank: StoredBank, given: str, namespace: str, site: str | None, as_o
 def _claim_tags(
     bank: StoredBank, given: str, namespace: str, site: str | None, as_of: datetime | None
 ) -> dict[str, str] | None:
-    """Without a cluster, a name alone means the only namespace that has such a claim. None if none has."""
-    named, _, name = given.rpartition("/")
-    namespaces = {named or namespace}
+    """Return the tags that select a PVC's backups. Without a namespace, find it in the bank, or else return None."""
+    explicit_namespace, _, name = given.rpartition("/")
+    namespaces = {explicit_namespace or namespace}
     if namespaces == {""}:
-        known = (each.claim for each in history_in_bank(bank, as_of) if site in (None, each.key.site))
-        namespaces = {each[0] for each in known if each and each[1] == name}
+        pvcs = (each.claim for each in history_in_bank(bank, as_of) if site in (None, each.key.site))
+        namespaces = {each[0] for each in pvcs if each and each[1] == name}
     if len(namespaces) > 1:
         raise InvalidSpec(
             f"several namespaces have that PVC; specify {' or '.join(f'{it}/{name}' for it in sorted(namespaces))}"

@@ -31,7 +31,7 @@ def ceph_pools(arguments: argparse.Namespace) -> list[str]:
 
 
 def ceph_files(arguments: argparse.Namespace) -> CephFiles | None:
-    """Returns None if none of the options is given. Reads no file. Raises InvalidSpec."""
+    """Return the paths and pools from the Ceph options, or None without any. Reads no file. Raises InvalidSpec."""
     if not (option := first_ceph_option(arguments)):
         return None
     if not arguments.ceph_keyring:

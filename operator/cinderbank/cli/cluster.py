@@ -1,4 +1,4 @@
-"""What the commands for a cluster share: their options, the connection, and how they print a problem."""
+"""The options, connection and problem output that the commands for a cluster share."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ OBJECTS = Option("objects", nargs="+", metavar="OBJECT", help="NAME or KIND/NAME
 
 
 def cluster_of(arguments: argparse.Namespace) -> Cluster:
-    """Raises InvalidSpec if there is no kubeconfig."""
+    """Connect to the cluster and namespace that the options select. Raises InvalidSpec if there is no kubeconfig."""
     try:
         api, namespace = kube_context.connect(arguments.kubeconfig, arguments.context)
     except InvalidSpec as error:
@@ -44,12 +44,12 @@ def cluster_of(arguments: argparse.Namespace) -> Cluster:
 
 
 def command(arguments: argparse.Namespace, *words: str) -> str:
-    """Returns a command to suggest, for the same bank, cluster and namespace as the current one."""
+    """Return a `cinderbank` command in backticks, for the same bank, cluster and namespace as the current one."""
     return aimed(f"`{shell_line(['cinderbank', *words])}`", arguments)
 
 
 def print_labeled(lines: Iterable[tuple[str, object]], file: TextIO | None = None, width: int = LABEL_WIDTH) -> None:
-    """Prints each value that is set behind its label. A terminal gets wrapped lines."""
+    """Print each non-empty value after its label. Lines are wrapped on a terminal."""
     file = file or sys.stdout
     columns = max(shutil.get_terminal_size().columns, 60) if file.isatty() else sys.maxsize
     wrapper = textwrap.TextWrapper(
@@ -57,7 +57,7 @@ def print_labeled(lines: Iterable[tuple[str, object]], file: TextIO | None = Non
     )
     for label, value in lines:
         if value:
-            # A command that is broken across lines cannot be pasted. `clean` has left no other NUL in the text.
+            # NULs keep a command on one line, so that it can be pasted. `clean` has removed all other NULs.
             text = COMMAND.sub(lambda found: found[0].replace(" ", "\0"), clean(f"{label:<{width - 1}} {value}"))
             print(*(line.replace("\0", " ") for line in wrapper.wrap(text)), sep="\n", file=file, flush=True)
 

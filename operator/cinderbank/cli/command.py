@@ -1,4 +1,4 @@
-"""What every command is made of: its options, their parser, and the way from an error to an exit code.
+"""Declares and parses the options of commands, and converts their errors to exit codes.
 
 A command is a function with the decorator `options`. It gets the parsed arguments and returns its exit code; its
 docstring is the text of --help. Results go to stdout, everything else to stderr.
@@ -28,7 +28,7 @@ T = TypeVar("T")
 
 
 class Option:
-    """The arguments of `ArgumentParser.add_argument`.
+    """A command-line option. `names` and `how` are the arguments of `ArgumentParser.add_argument`.
 
     An option with a `variable` is required, unless that environment variable has its value. One with a `successor` is
     deprecated: it works, and prints a warning that ends with that text. `resolve` gets its value and all arguments, and
@@ -59,7 +59,7 @@ class Option:
 
     @property
     def attribute(self) -> str:
-        """Its name in the parsed arguments."""
+        """The option's name in the parsed arguments."""
         return str(self.how.get("dest") or max(self.names, key=len).lstrip("-").replace("-", "_"))
 
     @property
@@ -68,18 +68,18 @@ class Option:
 
     @property
     def is_offered(self) -> bool:
-        """True if completion suggests it."""
+        """True if shell completion suggests the option."""
         return not self.successor and not self.is_hidden
 
 
-def options(*found: Option | Sequence[Option]) -> Callable[[F], F]:
-    """Sets the options of a command. Options in a list exclude each other."""
+def options(*declared: Option | Sequence[Option]) -> Callable[[F], F]:
+    """Return a decorator that declares the options of a command. Options in a list are mutually exclusive."""
 
-    def mark(function: F) -> F:
-        vars(function)["options"] = found
+    def decorate(function: F) -> F:
+        vars(function)["options"] = declared
         return function
 
-    return mark
+    return decorate
 
 
 def options_of(function: Function) -> list[Option]:
@@ -91,7 +91,7 @@ def flattened(declared: Iterable[Option | Sequence[Option]]) -> list[Option]:
 
 
 class Parser(argparse.ArgumentParser):
-    """An ArgumentParser whose exit code is EX_USAGE; that of argparse, 2, has another meaning here."""
+    """An ArgumentParser that exits with EX_USAGE, because argparse's exit code 2 has another meaning here."""
 
     def error(self, message: str) -> NoReturn:
         self.exit(USAGE, f"{self.prog}: {printable(message)}\n`{self.prog} --help` shows the options.\n")
@@ -117,11 +117,11 @@ def expand_abbreviations(
 
 
 def parse(command: str, function: Function, words: Sequence[str]) -> argparse.Namespace:
-    """Reads the arguments of a command. Raises SystemExit after --help, and with USAGE if they are wrong."""
+    """Parse the arguments of a command. Raises SystemExit after --help, and with `USAGE` if they are invalid."""
     parser = parser_of(f"cinderbank {command}", getdoc(function), vars(function)["options"])
     words = expand_abbreviations(command, options_of(function), words)
-    parsed, left = parser.parse_known_args(words)
-    if left:  # only this reads names between options, but it can lose the `--` before a name with a dash
+    parsed, unparsed = parser.parse_known_args(words)
+    if unparsed:  # intermixed parsing accepts names between options, but can lose a `--` before a name with a dash
         parsed = parser.parse_intermixed_args(words)
     for option in options_of(function):
         name, value = option.attribute, getattr(parsed, option.attribute)
@@ -143,7 +143,7 @@ def warn_deprecated(command: str, what: str, successor: str) -> None:
 
 
 def guarded(command: str, work: Callable[[], int]) -> int:
-    """Runs a command. An error becomes one line on stderr and an exit code."""
+    """Call `work` and return its exit code. An error becomes one line on stderr and an exit code."""
     try:
         return work()
     except CinderbankError as error:
@@ -188,15 +188,15 @@ def duration(given: str) -> timedelta:
 
 
 def typed_by(read: Callable[[str], T]) -> Callable[[str], T]:
-    """For a function that raises our errors."""
+    """Wrap a parser that raises CinderbankError, so that argparse can use it as a `type`."""
 
-    def typed(given: str) -> T:
+    def convert(given: str) -> T:
         try:
             return read(given)
         except CinderbankError as error:
             raise argparse.ArgumentTypeError(error.message) from None
 
-    return typed
+    return convert
 
 
 def pair(given: str) -> tuple[str, str]:
@@ -252,4 +252,4 @@ CLOUDS_FILE = Option(
 
 DRY_RUN = Option("--dry-run", action="store_true", help="show what would be done, without doing it")
 AGREEMENT = [DRY_RUN, Option("-y", "--yes", action="store_true", help="proceed without asking for confirmation")]
-"""Commands that change something have these two, also if they never ask."""
+"""Every command that changes something has these options, even if it never asks for confirmation."""

@@ -1,4 +1,4 @@
-"""The command `cinderbank completion`, and the answers that its script asks for."""
+"""The command `cinderbank completion`, and the completions that its script requests."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ compdef _cinderbank cinderbank""",
 }
 _OF_CLUSTER = ("objects", "volumes", "--bank", "--site")
 _SAFE = frozenset("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._/-")
-"""Bash inserts a completion without quotes, and names of volumes come from a bank. So others are not offered."""
+"""Names with other characters are not offered: they may come from a bank, and Bash inserts them without quotes."""
 
 
 @options(Option("shell", choices=tuple(SCRIPTS), help="the shell"))
@@ -39,7 +39,7 @@ def completion(arguments: argparse.Namespace) -> int:
 
 
 def complete(words: Sequence[str]) -> int:
-    """Prints what the last of these words can become, one on each line."""
+    """Print the completions of the last word, one per line."""
     *before, last = words or [""]
     with suppress(CinderbankError):
         for each in sorted(set(_candidates(before, last))):
@@ -57,26 +57,26 @@ def _candidates(before: list[str], last: str) -> Iterable[str]:
         commands = [word for group, _, word in names if group == line.name]
         return _preferred(commands, {alias.split()[-1] for alias in registry.ALIASES}, last)
     declared = [each for each in flattened(cached_help(line.name).options) if each.is_offered]
-    known = {word: option for option in declared for word in option.names}
+    by_name = {word: option for option in declared for word in option.names}
     if last.startswith("-"):
-        return _preferred(known, {each.was for each in declared}, last)
-    option = known.get(before[-1]) if before[-1].startswith("-") else None
+        return _preferred(by_name, {each.was for each in declared}, last)
+    option = by_name.get(before[-1]) if before[-1].startswith("-") else None
     if option is None or option.how.get("action") == "store_true":
-        option = next((each for word, each in known.items() if not word.startswith("-")), Option(""))
+        option = next((each for word, each in by_name.items() if not word.startswith("-")), Option(""))
     if words := option.how.get("choices") or option.words:
         return list(words)
-    if option.names[-1] not in _OF_CLUSTER or "--context" not in known or line.name.startswith("bank "):
+    if option.names[-1] not in _OF_CLUSTER or "--context" not in by_name or line.name.startswith("bank "):
         return ()
     return _names(option.names[-1], line.arguments)
 
 
 def _preferred(words: Collection[str], aliases: Collection[str], typed: str) -> Collection[str]:
-    """Offers an alias only if nothing else matches, or if it is typed in full."""
+    """Return the matching words without aliases, unless one is typed in full. If none remains, return all words."""
     return [each for each in words if each.startswith(typed) and (each not in aliases or each == typed)] or words
 
 
 def _names(option: str, words: list[str]) -> Iterable[str]:
-    """Returns the values of an option that the cluster knows."""
+    """Return the possible values of an option, read from the cluster that the command line `words` selects."""
     # These are slow to import, and most completions do not need them.
     from cinderbank.api.view import BackupBank, RecoveryPoint, VolumeBackup
     from cinderbank.cli.cluster import cluster_of

@@ -17,8 +17,8 @@ from cinderbank.config import settings_reference
 from cinderbank.metrics import metrics_reference
 
 
-def _tree(name: str, what: str) -> Option:
-    return Option(name, metavar="TREE", nargs="?", const=Path(), type=Path, help=f"{what} (default: .)")
+def _tree(name: str, text: str) -> Option:
+    return Option(name, metavar="TREE", nargs="?", const=Path(), type=Path, help=f"{text} (default: .)")
 
 
 @options(
@@ -50,8 +50,8 @@ def crds(arguments: argparse.Namespace) -> int:
         "metrics": metrics_reference,
     }
     files |= {tree / f"docs/reference/{name}.md": render() for name, render in pages.items()}
-    if (words := tree / "operator/cinderbank/cli" / FILE).parent.is_dir():
-        files[words] = render_words()
+    if (help_file := tree / "operator/cinderbank/cli" / FILE).parent.is_dir():
+        files[help_file] = render_words()
     stale = [path for path, text in files.items() if not path.is_file() or path.read_text("utf-8") != text]
     for path in stale:
         if arguments.write is None:

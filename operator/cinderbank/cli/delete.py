@@ -67,9 +67,9 @@ def delete(arguments: argparse.Namespace) -> int:
         )
     cluster = cluster_of(arguments)
     kube_context.announce()
-    # All are looked at first, so that nothing is deleted when one is wrong.
-    judged = (deletion_of(cluster, raw, keeps_data=arguments.keep_data) for raw in _named(cluster, arguments))
-    deletions = list({title(each.raw): each for each in judged}.values())
+    # Check all objects first, so that nothing is deleted if one is invalid.
+    planned = (deletion_of(cluster, raw, keeps_data=arguments.keep_data) for raw in _named(cluster, arguments))
+    deletions = list({title(each.raw): each for each in planned}.values())
     is_result = arguments.dry_run and arguments.output != "json"
     lines = [(title(each.raw), each.effect) for each in deletions]
     print_labeled(lines, sys.stdout if is_result else sys.stderr, max(len(name) for name, _ in lines) + 2)
@@ -84,8 +84,8 @@ def delete(arguments: argparse.Namespace) -> int:
 def _delete_and_wait(cluster: Cluster, deletions: Sequence[Deletion], arguments: argparse.Namespace) -> int:
     pending, refused = [], []
 
-    def on_refused(deletion: Deletion, why: str) -> None:
-        say(f"{title(deletion.raw)}: {why}. `cinderbank bank delete` deletes a backup of any owner.")
+    def on_refused(deletion: Deletion, reason: str) -> None:
+        say(f"{title(deletion.raw)}: {reason}. `cinderbank bank delete` deletes a backup of any owner.")
         refused.append(deletion)
 
     for each in deletions:
@@ -106,17 +106,17 @@ def _delete_and_wait(cluster: Cluster, deletions: Sequence[Deletion], arguments:
 
 
 def _named(cluster: Cluster, arguments: argparse.Namespace) -> list[Raw]:
-    words = arguments.objects
-    if len(words) > 1 and words[0].lower() in KINDS and not arguments.all:
-        words = [name if is_backup_id(name) else f"{words[0]}/{name}" for name in words[1:]]
-    ids = set(filter(is_backup_id, words))
+    names = arguments.objects
+    if len(names) > 1 and names[0].lower() in KINDS and not arguments.all:
+        names = [name if is_backup_id(name) else f"{names[0]}/{name}" for name in names[1:]]
+    ids = set(filter(is_backup_id, names))
     if arguments.all or (ids and ids - {it.key.backup_id for it in map(point_of, _all_backups(cluster)) if it}):
         for bank in list(cluster.all(BACKUP_BANK)):
             if arguments.bank in (None, bank["metadata"]["name"]):
                 for each in synced(cluster, bank).warnings:
                     say(f"Warning: {each.message}")
     found = []
-    for given in words:
+    for given in names:
         if arguments.all or is_backup_id(given):
             found += _backups(cluster, given, arguments)
             continue
@@ -140,37 +140,37 @@ def _volume_names(raw: Raw) -> set[str]:
 
 
 def _backups(cluster: Cluster, given: str, arguments: argparse.Namespace) -> list[Raw]:
-    """Each backup once: as its VolumeBackup if it has one. Raises SourceGone, InvalidSpec."""
+    """Return one object for each matching backup, preferably its VolumeBackup. Raises SourceGone, InvalidSpec."""
     specs = {bank.metadata.name: bank.spec for bank in map(BackupBank, cluster.all(BACKUP_BANK))}
     sites = {name: spec.site for name, spec in specs.items()}
     found: dict[tuple[str, str], Raw] = {}
     for raw in _all_backups(cluster):
         if raw["kind"] == VOLUME_BACKUP:
-            made = VolumeBackup(raw)
-            bank, backup_id, is_own = made.spec.bank_ref.name, made.status.backup_id or title(raw), True
+            backup = VolumeBackup(raw)
+            bank, backup_id, is_own = backup.spec.bank_ref.name, backup.status.backup_id or title(raw), True
         else:
             point = RecoveryPoint(raw)
             bank, backup_id = point.spec.bank_ref.name, point.spec.backup_id
-            # Other namespaces may have the same site, and claims of the same names.
+            # Other namespaces may have the same site, and PVCs of the same names.
             is_own = sites.get(bank) == point.spec.site and namespace_of(point) in ("", cluster.namespace)
-        is_meant = backup_id == given or (arguments.all and is_own and given in _volume_names(raw))
-        if is_meant and arguments.bank in (None, bank):
+        matches = backup_id == given or (arguments.all and is_own and given in _volume_names(raw))
+        if matches and arguments.bank in (None, bank):
             found.setdefault((bank, backup_id), raw)
     if not found:
         raise SourceGone(
             f"namespace {cluster.namespace} has no backup of {given!r}; `cinderbank bank list` lists the whole bank",
             reason="BackupNotFound",
         )
-    past = {name for name, spec in specs.items() if spec.at is not None}
-    # A bank of the past shows the same backups once more, and deletes none.
-    found = {key: raw for key, raw in found.items() if key[0] not in past} or found
+    point_in_time = {name for name, spec in specs.items() if spec.at is not None}
+    # A point-in-time view shows the same backups again, and cannot delete them.
+    found = {key: raw for key, raw in found.items() if key[0] not in point_in_time} or found
     if len(banks := sorted({bank for bank, _ in found})) > 1:
         raise InvalidSpec(f"several banks have backups of {given!r}; choose one with --bank: {', '.join(banks)}")
     return list(found.values())
 
 
-def _report(deletions: Sequence[Deletion], left: Sequence[Deletion], code: int, arguments: argparse.Namespace) -> int:
-    rows = [{"name": title(each.raw), "effect": each.effect, "deleted": each not in left} for each in deletions]
+def _report(deletions: Sequence[Deletion], kept: Sequence[Deletion], code: int, arguments: argparse.Namespace) -> int:
+    rows = [{"name": title(each.raw), "effect": each.effect, "deleted": each not in kept} for each in deletions]
     if arguments.output == "json":
         print_json({"deletions": rows})
     else:

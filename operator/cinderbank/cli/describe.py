@@ -50,19 +50,19 @@ def describe(arguments: argparse.Namespace) -> int:
     objects, events = named_objects(cluster, arguments.objects, by_volume=True), []
     with suppress(Forbidden):
         events = sorted(cluster.api.list_all(events_path(cluster.namespace)), key=lambda it: it.get("eventTime") or "")
-    items, absent = [], None
+    items, operator_absence = [], None
     with suppress(Forbidden):
-        absent = None if has_worked_lately(cluster) else absence(cluster)
+        operator_absence = None if has_worked_lately(cluster) else absence(cluster)
     for number, raw in enumerate(objects):
-        own = [each for each in events if at(each, "regarding.uid") == typed(raw).metadata.uid][-NEWEST:]
+        recent = [each for each in events if at(each, "regarding.uid") == typed(raw).metadata.uid][-NEWEST:]
         found, step = problems(raw), next_step(raw, arguments)
-        if absent and not is_over(raw):  # its status may look well, but is old
-            found = [explained("NotSeen", absent), *(each for each in found if each.reason != "NotSeen")]
-        items.append({"object": raw, "problems": list(map(asdict, found)), "next": step, "events": own})
+        if operator_absence and not is_over(raw):  # its status may look healthy, but is stale
+            found = [explained("NotSeen", operator_absence), *(each for each in found if each.reason != "NotSeen")]
+        items.append({"object": raw, "problems": list(map(asdict, found)), "next": step, "events": recent})
         if arguments.output != "json":
             print(end="\n" if number else "")
-            news = [each for each in own if all(each.get("note") != problem.message for problem in found)]
-            print_labeled([*_facts(raw), *map(_event, news)], width=17)
+            other_events = [each for each in recent if all(each.get("note") != problem.message for problem in found)]
+            print_labeled([*_facts(raw), *map(_event, other_events)], width=17)
             for problem in found:
                 print()
                 print_labeled(problem_lines(problem), width=17)
@@ -73,25 +73,25 @@ def describe(arguments: argparse.Namespace) -> int:
 
 
 def _facts(raw: Raw) -> Iterator[tuple[str, object]]:
-    found = typed(raw)
-    yield "Name:", f"{title(raw)} in namespace {found.metadata.namespace}"
+    resource = typed(raw)
+    yield "Name:", f"{title(raw)} in namespace {resource.metadata.namespace}"
     for name, cell in cells_of(raw, wide=True).items():
         if name not in (REASON.name, MESSAGE.name):
             yield f"{name.replace('-', ' ')}:", cell
-    if isinstance(found, VolumeBackup):
-        for copy in found.status.copies or ():
+    if isinstance(resource, VolumeBackup):
+        for copy in resource.status.copies or ():
             until = shown_lock(copy.locked_until, datetime.now(UTC))
             yield "Copy locked:", until and f"{until} in bank/{copy.bank}"
-    if isinstance(found, Run):
-        yield from _facts_of_run(found)
-    if isinstance(found, VolumeBackupPolicy):
-        yield from _facts_of_policy(found)
-    for each in found.status.volumes if isinstance(found, VolumeStandby) else ():
+    if isinstance(resource, Run):
+        yield from _facts_of_run(resource)
+    if isinstance(resource, VolumeBackupPolicy):
+        yield from _facts_of_policy(resource)
+    for each in resource.status.volumes if isinstance(resource, VolumeStandby) else ():
         point = f", snapshot of {each.recovery_point.snapshot_at:%F %T}Z" if each.recovery_point else ""
         yield "Volume:", f"{each.source} ({each.name}): {each.state}{point}; {each.message or each.volume_id}"
-    if isinstance(found, BackupBank):
+    if isinstance(resource, BackupBank):
         yield "Points:", catalogue_state(raw)
-    if all(each.reason != found.condition("Ready").reason for each in problems(raw)):
+    if all(each.reason != resource.condition("Ready").reason for each in problems(raw)):
         yield "State:", activity(raw)
 
 
@@ -126,15 +126,15 @@ def _facts_of_run(run: Run) -> Iterator[tuple[str, object]]:
 
 
 def _facts_of_claim(run: VolumeRestore) -> Iterator[tuple[str, object]]:
-    claim, swap, undone = run.spec.target.persistent_volume_claim, run.status.swap, run.spec.source.undo_ref
-    yield "Mode:", claim and claim.mode
-    yield "Set:", claim and claim.set and f"{claim.set.name}, of {claim.set.size}"
+    pvc, rollback, undone = run.spec.target.persistent_volume_claim, run.status.swap, run.spec.source.undo_ref
+    yield "Mode:", pvc and pvc.mode
+    yield "Set:", pvc and pvc.set and f"{pvc.set.name}, of {pvc.set.size}"
     yield "Undoes:", undone and f"restore/{undone.name}"
     yield "Data:", run.status.is_empty and "none: the bank had no backup of the PVC, so the volume is empty"
-    if swap:
-        yield "Stage:", not run.status.outcome and f"{swap.stage}, for {age_of(swap.at)}"
-        is_kept = run.holds("Ready") and swap.old_volume
-        yield "Retained:", is_kept and f"PersistentVolume {swap.old_volume}, volume {swap.old_volume_id}"
+    if rollback:
+        yield "Stage:", not run.status.outcome and f"{rollback.stage}, for {age_of(rollback.at)}"
+        is_retained = run.holds("Ready") and rollback.old_volume
+        yield "Retained:", is_retained and f"PersistentVolume {rollback.old_volume}, volume {rollback.old_volume_id}"
 
 
 def _event(event: Raw) -> tuple[str, object]:

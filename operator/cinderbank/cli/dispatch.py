@@ -17,7 +17,7 @@ from cinderbank.cli.suggestions import aimed
 
 
 def run(words: Sequence[str]) -> int:
-    """Returns the exit code. Raises SystemExit after the --help of a command, and for wrong arguments."""
+    """Run a command line and return the exit code. Raises SystemExit after --help, and for invalid arguments."""
     line = registry.split(words)
     match line.name, line.rest:
         case "", ["__complete", *typed]:
@@ -55,13 +55,13 @@ def _run_line(line: registry.Line) -> int:
 
 
 def main(command: str, arguments: argparse.Namespace) -> int:
-    """Runs a command whose arguments are parsed already, and returns its exit code. Raises CinderbankError."""
+    """Run a command whose arguments are already parsed, and return its exit code. Raises CinderbankError."""
     with kube_context.command_scope(has_plan="dry_run" in arguments):
         return registry.load(command)(arguments)
 
 
 def _list_commands(name: str, word: str) -> int:
-    """`word` came in the place of a command of this group."""
+    """Print the help of a group and return the exit code. `word` is what the user typed instead of a command."""
     group, program = registry.GROUPS[name], f"cinderbank {name}".rstrip()
     parser = parser_of(program, "\n\n".join([group.description, *_sections(name)]), group.early)
     parser.usage = f"{program} {group.usage}"
@@ -76,7 +76,7 @@ def _list_commands(name: str, word: str) -> int:
 
 
 def _sections(group: str) -> Iterator[str]:
-    """Lists the commands of a group under their headings, followed by the group's examples."""
+    """Yield the commands of a group under their headings, followed by the group's examples."""
     prefix = f"{group} ".lstrip()
     for heading, commands in registry.SECTIONS.items():
         if texts := {name.removeprefix(prefix): it.summary for name, it in commands.items() if name.startswith(prefix)}:

@@ -84,7 +84,7 @@ def _of_ceph(arguments: argparse.Namespace) -> Iterator[Finding]:
 
 
 def _of_banks(cluster: Cluster, arguments: argparse.Namespace) -> Iterator[Finding]:
-    """What keeps a bank from being ready is reported already."""
+    """Check the S3 permissions of each ready BackupBank. `examine` already reports the banks that are not ready."""
     for raw in filter(is_ready, cluster.all(BACKUP_BANK)):
         if arguments.bank in (None, name := BackupBank(raw).metadata.name):
             place = ClusterBank(name, cluster.namespace, *(vars(arguments).get(it) for it in ("context", "kubeconfig")))
@@ -101,7 +101,7 @@ def _of_keys(place: ClusterBank) -> Iterator[Finding]:
 
 
 def print_findings(findings: Iterable[Finding], output: str) -> int:
-    """Returns the exit code."""
+    """Print the findings, and return the exit code: `FAILED` if any of them is a problem."""
     found = []
     for each in findings:
         found.append(each)

@@ -1,7 +1,4 @@
-"""The exit codes of the commands, and which error gives which. From 64 on they follow sysexits.h.
-
-docs/reference/exit-codes.md explains them to users.
-"""
+"""Maps errors to exit codes (docs/reference/exit-codes.md). The codes from 64 on follow sysexits.h."""
 
 from __future__ import annotations
 
@@ -44,7 +41,7 @@ _RULES: tuple[tuple[type[CinderbankError], frozenset[str] | None, int], ...] = (
     (Retryable, None, TRY_AGAIN),
     (CinderbankError, None, DATA),
 )
-"""Class, reasons (None for any) and exit code. The first row that fits decides."""
+"""The error class, its reasons (None for any) and the exit code. The first matching row applies."""
 
 
 def exit_code(error: CinderbankError) -> int:

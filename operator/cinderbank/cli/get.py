@@ -62,11 +62,11 @@ def get(arguments: argparse.Namespace) -> int:
         )
     kinds = [kind_named(word)] if word else [kind for kind in WORDS if kind != RECOVERY_POINT]
     cluster, names = cluster_of(arguments), {name, *arguments.names} - {""}
-    listed = cluster.all if word else cluster.all_if_served
+    fetch = cluster.all if word else cluster.all_if_served
     found = [
         raw
         for kind in kinds
-        for raw in sorted(listed(kind, arguments.selector, everywhere=arguments.all_namespaces), key=moment_of)
+        for raw in sorted(fetch(kind, arguments.selector, everywhere=arguments.all_namespaces), key=moment_of)
         if (not names or names & names_of(raw)) and (not arguments.problems or needs_attention(raw))
     ]
     if kinds == [RECOVERY_POINT]:
@@ -97,7 +97,7 @@ def get(arguments: argparse.Namespace) -> int:
 
 
 def _with_lock(raw: Raw) -> Raw:
-    """A backup without a lock has status.lockedUntil: null, as in `bank ls`."""
+    """Return the object with `status.lockedUntil: null` if it is a backup without a lock, as in `bank list`."""
     if raw["kind"] not in (VOLUME_BACKUP, RECOVERY_POINT):
         return raw
     status = raw.get("status") or {}

@@ -22,7 +22,7 @@ COLUMNS = "name claim volumeID sizeBytes status policies site newestAt origin"
 
 
 def get_volumes(names: set[str], arguments: argparse.Namespace) -> int:
-    """Volumes that only the bank knows come last. With --problems: those of the project without a usable backup."""
+    """Print the project's volumes, then those only in the bank. --problems selects those without a usable backup."""
     if arguments.all_namespaces or arguments.selector:
         raise InvalidSpec("volumes belong to a project, and have no labels; omit --all-namespaces and --selector")
     with backend_of(arguments) as backend:
@@ -85,12 +85,12 @@ def _history(backend: Backend) -> list[Point]:
         return []
 
 
-def _row(backups: Sequence[Point], name: str, created_for: tuple[str, str] | None) -> dict[str, object]:
-    """`backups` are newest first. They know better than Cinder's metadata which claim has the volume."""
+def _row(backups: Sequence[Point], name: str, cinder_pvc: tuple[str, str] | None) -> dict[str, object]:
+    """Build a volume's row from its backups, newest first. Their PVC is more reliable than Cinder's metadata."""
     newest = next((each for each in backups if not each.problem), None)
     return {
         "name": name,
-        "claim": "/".join((newest.claim if newest else created_for) or ()),
+        "claim": "/".join((newest.claim if newest else cinder_pvc) or ()),
         "site": backups[0].key.site if backups else "",
         "newestAt": newest and newest.at,
         "backupID": newest and newest.key.backup_id,

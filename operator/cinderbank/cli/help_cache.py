@@ -1,4 +1,4 @@
-"""The help and the options of all commands, without importing them: that would take ten times as long as printing.
+"""Caches the help and options of all commands, because importing them takes ten times as long as printing the help.
 
 `make crds` writes help_cache.json from the commands, and a test fails if it is outdated.
 """
@@ -20,7 +20,7 @@ _SHOWN = ("action", "choices", "dest", "help", "metavar", "nargs", "required")
 
 
 class CommandHelp(NamedTuple):
-    """For help and completion only. The options lack their types and defaults."""
+    """A command's description and options, for help and completion only: the options lack types and defaults."""
 
     description: str
     options: list[Option | list[Option]]
@@ -40,17 +40,17 @@ def _stored() -> Any:
 
 
 def _option(stored: dict[str, Any]) -> Option:
-    how = {name: value for name, value in stored.items() if name in _SHOWN}
-    if how.get("help") == argparse.SUPPRESS:
-        how["help"] = argparse.SUPPRESS  # argparse compares it by identity
-    option = Option(*stored["names"], words=stored.get("words", ()), **how)
-    option.successor = stored.get("successor", "")  # its help has that already
-    option.was = stored.get("was", "")  # and so have its names
+    kwargs = {name: value for name, value in stored.items() if name in _SHOWN}
+    if kwargs.get("help") == argparse.SUPPRESS:
+        kwargs["help"] = argparse.SUPPRESS  # argparse compares it by identity
+    option = Option(*stored["names"], words=stored.get("words", ()), **kwargs)
+    option.successor = stored.get("successor", "")  # set afterwards, because the cached help already includes it
+    option.was = stored.get("was", "")  # likewise, the cached names already include it
     return option
 
 
 def render() -> str:
-    """Returns the content of help_cache.json. Imports every command."""
+    """Return the content of help_cache.json. Imports every command."""
     commands = []
     for name in registry.documented():
         function = registry.load(name)
@@ -62,5 +62,5 @@ def render() -> str:
 
 def _plain(option: Option) -> dict[str, Any]:
     how = {name: option.how[name] for name in _SHOWN if name in option.how and not callable(option.how[name])}
-    more = {"words": list(option.words), "successor": option.successor, "was": option.was}
-    return {"names": option.names, **how, **{name: value for name, value in more.items() if value}}
+    extra = {"words": list(option.words), "successor": option.successor, "was": option.was}
+    return {"names": option.names, **how, **{name: value for name, value in extra.items() if value}}

@@ -75,7 +75,7 @@ VALIDATION_SECONDS = 180.0
 S3_KEYS = {ACCESS_KEY_ID: "AWS_ACCESS_KEY_ID", SECRET_ACCESS_KEY: "AWS_SECRET_ACCESS_KEY"}
 
 Secrets = dict[str, dict[str, bytes]]
-"""The entries to write, by the name of their Secret. An empty one is removed."""
+"""The entries to write, by the name of their Secret. An entry with an empty value is removed."""
 
 
 def _file(name: str, text: str) -> Option:
@@ -183,7 +183,7 @@ def init(arguments: argparse.Namespace) -> int:
 
 
 def _fail_over(arguments: argparse.Namespace) -> int:
-    """A namespace that fails does not hold back the others."""
+    """Run `init --failover-from` and return the exit code. A failure in one namespace does not stop the others."""
     source, name = arguments.failover_from, arguments.bank or "main"
     if not arguments.site:
         raise InvalidSpec("--failover-from needs --site, with a name that no other site has")
@@ -195,15 +195,15 @@ def _fail_over(arguments: argparse.Namespace) -> int:
         raise InvalidSpec("--all-namespaces cannot be combined with --namespace")
     home = cluster_of(arguments)
     kube_context.announce()
-    models = [home.bank(source)] if not arguments.all_namespaces else [*home.all(BACKUP_BANK, everywhere=True)]
-    if not (models := [raw for raw in models if BackupBank(raw).metadata.name == source]):
+    sources = [home.bank(source)] if not arguments.all_namespaces else [*home.all(BACKUP_BANK, everywhere=True)]
+    if not (sources := [raw for raw in sources if BackupBank(raw).metadata.name == source]):
         raise InvalidSpec(f"--failover-from: no namespace has a BackupBank {source!r}", reason="BankNotFound")
     started, failed = [], []
-    for model in models:
-        cluster = Cluster(home.api, BackupBank(model).metadata.namespace)
+    for template in sources:
+        cluster = Cluster(home.api, BackupBank(template).metadata.namespace)
         own = argparse.Namespace(**vars(arguments) | {"namespace": cluster.namespace, "bank": name, "timeout": None})
         try:
-            backups, is_complete = _take_over(cluster, model, own)
+            backups, is_complete = _take_over(cluster, template, own)
         except CinderbankError as error:
             if not arguments.all_namespaces:
                 raise
@@ -214,14 +214,14 @@ def _fail_over(arguments: argparse.Namespace) -> int:
     return init_failover.conclude(started, failed, arguments)
 
 
-def _take_over(cluster: Cluster, model: Raw, arguments: argparse.Namespace) -> tuple[list[Raw], bool]:
-    """Returns the same as `init_failover.protect`."""
-    if BackupBank(model).spec.at:
+def _take_over(cluster: Cluster, template: Raw, arguments: argparse.Namespace) -> tuple[list[Raw], bool]:
+    """Write a writable BackupBank like `template`, start backups into it, and return what `run_policies` returns."""
+    if BackupBank(template).spec.at:
         raise InvalidSpec(
-            f"{title(model)} is a point-in-time view of its bucket; create a new bank (docs/stolen-keys.md)"
+            f"{title(template)} is a point-in-time view of its bucket; create a new bank (docs/stolen-keys.md)"
         )
     restores = init_failover.restores_from(cluster, arguments.failover_from, arguments.site, arguments.bank)
-    if (written := _write_bank(cluster, arguments.bank, arguments, model)) is None:
+    if (written := _write_bank(cluster, arguments.bank, arguments, template)) is None:
         return [], arguments.dry_run
     bank, credentials = written
     if not is_ready(bank):
@@ -231,16 +231,16 @@ def _take_over(cluster: Cluster, model: Raw, arguments: argparse.Namespace) -> t
 
 
 def _write_bank(
-    cluster: Cluster, name: str, arguments: argparse.Namespace, model: Raw | None = None
+    cluster: Cluster, name: str, arguments: argparse.Namespace, template: Raw | None = None
 ) -> tuple[Raw, Raw] | None:
-    """Returns the validated BackupBank and the cloud credentials, or None if nothing was changed. With a `model` the
-    bank becomes writable, and a new one gets the settings and Secrets of the model."""
-    start = old = cluster.get(BACKUP_BANK, name)
-    if model:
-        start = merged(old or {**model, "status": {}}, {"spec": {"accessMode": "ReadWrite"}})
-    _complete_place(arguments, is_new=start is None)
-    spec = _spec(arguments, name, start)
-    credentials = arguments.credentials or cluster.credentials(start or {})
+    """Write the BackupBank and its Secrets. Return the validated bank and the cloud credentials, or None if nothing was
+    changed. With a `template`, the bank becomes writable, and a new bank gets the template's settings and Secrets."""
+    base = old = cluster.get(BACKUP_BANK, name)
+    if template:
+        base = merged(old or {**template, "status": {}}, {"spec": {"accessMode": "ReadWrite"}})
+    _complete_place(arguments, is_new=base is None)
+    spec = _spec(arguments, name, base)
+    credentials = arguments.credentials or cluster.credentials(base or {})
     if arguments.nodes_cloud is not None:
         nodes = credentials.get("nodesCloudName", f"{credentials['cloudName']}-nodes")
         credentials = merged(credentials, {"nodesCloudName": nodes if arguments.nodes_cloud else None})
@@ -259,13 +259,13 @@ def _write_bank(
         return None
     _store(cluster, secrets)
     notes = BackupBank(old).metadata.annotations
-    if not (arguments.credentials and CLOUD_ANNOTATION in notes):  # mending another Secret keeps the default
+    if not (arguments.credentials and CLOUD_ANNOTATION in notes):  # fixing another Secret keeps the default
         notes[CLOUD_ANNOTATION] = credentials_text(credentials)
     return _validated(cluster, _put_bank(cluster, old, {"name": name, "annotations": notes}, spec)), credentials
 
 
 def _complete_place(arguments: argparse.Namespace, *, is_new: bool) -> None:
-    """Splits an s3:// URL. A new bank without --endpoint is in the usual store of the user's S3 clients."""
+    """Split an s3:// URL in `arguments`. For a new bank without --endpoint, use the defaults of the S3 clients."""
     if is_url := (arguments.bucket or "").lower().startswith(SCHEME):
         arguments.bucket, prefix, query = split_url(arguments.bucket)
         if query or (prefix and arguments.prefix):
@@ -322,33 +322,33 @@ def _spec(arguments: argparse.Namespace, name: str, old: Raw | None) -> Raw:
 
 
 def _place(spec: BackupBankSpec) -> dict[str, str | None]:
-    """The fields that cannot be changed once the bank has worked."""
+    """Return the fields that cannot be changed once the operator has opened the bank."""
     return {"site": spec.site, "s3.bucket": spec.s3.bucket, "s3.prefix": spec.s3.prefix}
 
 
 def _s3_keys(cluster: Cluster, arguments: argparse.Namespace, name: str, old: Raw | None) -> S3Credentials:
-    """Returns the keys that the Secret is to have."""
+    """Return the S3 credentials to store in Secret `name`: from the options, the Secret or the user's defaults."""
     stored, keys = cluster.secret(name) or {}, {}
     bank = BackupBank(old)
     paths = {key: vars(arguments)[f"{key}-file".replace("-", "_")] for key in S3_KEYS}
     are_refused = bank.condition("Ready").reason == "BankCredentialsRefused"
     have_worked = bank.status.bank_id and not are_refused
     is_exported = bool(os.environ.get(S3_KEYS[ACCESS_KEY_ID]))
-    # A prepared Secret goes before the personal keys in a file.
+    # An existing Secret takes precedence over the personal keys in a file.
     are_stored = stored.keys() >= paths.keys() and (have_worked or not (is_exported or are_refused))
-    usual = None if any(paths.values()) or are_stored else usual_keys()
-    if usual:
-        say(f"S3 credentials: {usual.source}.")
-    of_user = {ACCESS_KEY_ID: usual.access_key, SECRET_ACCESS_KEY: usual.secret_key} if usual else {}
+    default = None if any(paths.values()) or are_stored else usual_keys()
+    if default:
+        say(f"S3 credentials: {default.source}.")
+    user_keys = {ACCESS_KEY_ID: default.access_key, SECRET_ACCESS_KEY: default.secret_key} if default else {}
     for key, variable in S3_KEYS.items():
         if path := paths[key]:
             keys[key] = key_in_file(read_text(path, MOST_FILE_BYTES).encode(), f"--{key}-file {path}").encode()
         else:  # the user's keys may be meant for another store, so they never replace keys that work
-            sources = [of_user.get(key, os.environ.get(variable, "")).encode(errors="replace"), stored.get(key, b"")]
+            sources = [user_keys.get(key, os.environ.get(variable, "")).encode(errors="replace"), stored.get(key, b"")]
             keys[key] = next(filter(None, reversed(sources) if have_worked else sources), b"").strip()
         if not keys[key]:
-            why = f"--{key}-file {path} is empty" if path else f"give --{key}-file, or {PLACES}{unusable_keys()}"
-            raise InvalidSpec(f"the S3 credentials are incomplete; {why}", reason="CredentialsMissing")
+            hint = f"--{key}-file {path} is empty" if path else f"give --{key}-file, or {PLACES}{unusable_keys()}"
+            raise InvalidSpec(f"the S3 credentials are incomplete; {hint}", reason="CredentialsMissing")
     access_key, secret_key = (each.decode(errors="replace") for each in keys.values())
     source = "--access-key-id-file and --secret-access-key-file"
     # A token belongs to its access key, and is never kept for another.
@@ -359,8 +359,8 @@ def _s3_keys(cluster: Cluster, arguments: argparse.Namespace, name: str, old: Ra
         ),
     }
     token = tokens.get(access_key, "").strip()
-    if usual and usual.access_key == access_key:
-        source, token = usual.source, usual.session_token or token
+    if default and default.access_key == access_key:
+        source, token = default.source, default.session_token or token
     if path := vars(arguments).get("session_token_file"):
         token = key_in_file(read_text(path, MOST_FILE_BYTES).encode(), f"--session-token-file {path}")
     if token:
@@ -373,6 +373,7 @@ def _s3_keys(cluster: Cluster, arguments: argparse.Namespace, name: str, old: Ra
 
 
 def _bank_secrets(cluster: Cluster, arguments: argparse.Namespace, spec: BackupBankSpec, old: Raw | None) -> Secrets:
+    """Return the entries of the bank's Secrets, after testing the S3 credentials against the object store."""
     found: Secrets = {}
     ca, access = spec.s3.ca_secret_ref, None
     if secret := spec.s3.credentials_secret_ref:
@@ -395,13 +396,13 @@ def _bank_secrets(cluster: Cluster, arguments: argparse.Namespace, spec: BackupB
             now = datetime.now(UTC)
             _say_what_follows(PointInTimeStore(store, spec.at, now) if spec.at else store, spec)
             if spec.lock and not is_read_only(spec):
-                with suppress(Forbidden):  # the operator tries a lock
+                with suppress(Forbidden):  # the operator tests locking later
                     require_enabled(store)
     return found
 
 
 def _say_cost_of_lock(spec: BackupBankSpec, before: BackupBankSpec) -> bool:
-    """Returns True if it commits to something new that cannot be taken back."""
+    """Print the cost of a changed Object Lock setting. Return True if it is irreversible and needs confirmation."""
     lock, old = spec.lock, before.lock
     if lock is None or is_read_only(spec) or (old and (old.mode, old.days) == (lock.mode, lock.days)):
         return False
@@ -418,18 +419,18 @@ def _say_what_follows(store: ObjectStore, spec: BackupBankSpec) -> None:
             say(of_new_bank(store.where(), spec.site, is_encrypted=encryption is not None))
         return
     is_refusing = not spec.at and encryption and encryption.plain_backups is PlainBackups.REFUSED
-    if is_refusing and (follows := of_first_key(store, "add `--set encryption.plainBackups=Readable`")):
-        say(follows)
+    if is_refusing and (warning := of_first_key(store, "add `--set encryption.plainBackups=Readable`")):
+        say(warning)
 
 
 def _cloud_secret(
     cluster: Cluster, arguments: argparse.Namespace, credentials: Mapping[str, str], *, is_new: bool
 ) -> Secrets:
-    """Other clouds in the Secret stay."""
+    """Return the entries of the Secret with clouds.yaml, after testing each new cloud. Its other clouds are kept."""
     name, cloud_name = credentials["secretName"], credentials["cloudName"]
     stored = cluster.secret(name) or {}
     clouds: Raw = {}
-    with suppress(InvalidSpec):  # a file that nobody can read is replaced
+    with suppress(InvalidSpec):  # an invalid file is replaced
         clouds = merged(load_clouds(stored.get(CLOUDS_YAML, b"")), {"clouds": {}})["clouds"]
     wanted = {}
     if cloud_name in clouds and not (arguments.clouds or arguments.cloud):
@@ -459,7 +460,7 @@ def _cloud_secret(
 
 
 def _is_same(*entries: Raw) -> bool:
-    """True if they differ at most in what the operator does not read."""
+    """Return True if two entries of clouds.yaml are equal in all the settings that the operator reads."""
     with suppress(InvalidSpec):
         first, second = (parse_cloud(yaml.safe_dump({"clouds": {"it": each}}).encode(), "it") for each in entries)
         return first == second
@@ -504,24 +505,24 @@ def _put_bank(cluster: Cluster, old: Raw | None, metadata: Raw, spec: Raw) -> Ra
                 {"op": "replace", "path": "/spec", "value": spec},
             ]
             return cluster.api.json_patch(path, changes, "cinderbank-init")
-        # It has never worked, so nothing is lost. Only a new object can get another bucket, prefix or site.
+        # The bank was never opened, so nothing is lost. Only a new object can have another bucket, prefix or site.
         cluster.api.delete(path, before["uid"], before["resourceVersion"])
     return cluster.create({"apiVersion": API_VERSION, "kind": BACKUP_BANK, "metadata": metadata, "spec": spec})
 
 
 def _validated(cluster: Cluster, bank: Raw) -> Raw:
-    """Waits until the bank is ready and its catalogue is read, or a new validation has failed."""
+    """Return the BackupBank once it is ready with a synced catalog, a new validation has failed, or time is up."""
     say(f"Waiting for the operator to validate {title(bank)}.")
     deadline = time.monotonic() + VALIDATION_SECONDS
 
-    def is_answered(raw: Raw) -> bool:
-        seen = BackupBank(raw)
-        generation, catalog = seen.metadata.generation, seen.status.catalog
-        if seen.status.observed_generation != generation:
+    def is_settled(raw: Raw) -> bool:
+        current = BackupBank(raw)
+        generation, catalog = current.metadata.generation, current.status.catalog
+        if current.status.observed_generation != generation:
             return any(each.reason == "NotSeen" for each in problems(raw))
         if not is_ready(raw):
             return bool(raw["status"] != bank.get("status"))
         is_read = catalog is not None and catalog.observed_generation == generation and not catalog.pending
-        return is_read or seen.spec.catalog.suspend
+        return is_read or current.spec.catalog.suspend
 
-    return next(raw for [raw] in cluster.follow([bank]) if is_answered(raw) or time.monotonic() > deadline)
+    return next(raw for [raw] in cluster.follow([bank]) if is_settled(raw) or time.monotonic() > deadline)

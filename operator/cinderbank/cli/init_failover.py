@@ -1,4 +1,4 @@
-"""The second half of `cinderbank init --failover-from`: starts the backups of a site that has taken over."""
+"""The second half of `cinderbank init --failover-from`: starts the backups of the recovery site."""
 
 from __future__ import annotations
 
@@ -25,27 +25,24 @@ from cinderbank.policy.volume_selection import POLICY_LABEL, TRIGGER_LABEL, VOLU
 from cinderbank.restore.standby_state import StandbyMode
 
 MOST_IDS = 256
-"""In the selector of one policy."""
 START_SECONDS = 180.0
 """How long a policy may take to create the backups of a run."""
 
 
 def restores_from(cluster: Cluster, bank: str, site: str, own_bank: str = "") -> list[Raw]:
-    """The restores that have made a volume from this BackupBank. Raises InvalidSpec if `site` is the lost site.
-
-    A second failover reads the other site's backups through `own_bank`, so those restores count too.
-    """
+    """Return the restores that created a volume from this BackupBank. Raises InvalidSpec if `site` is the lost site or
+    a restore is unfinished. A second failover reads the other site's backups through `own_bank`, so those count too."""
     found, restores = [], list(cluster.all(VOLUME_RESTORE))
-    made_here = {VolumeRestore(raw).status.created_volume_id for raw in restores}
+    restored_ids = {VolumeRestore(raw).status.created_volume_id for raw in restores}
     for raw in restores:
         spec, resolved = VolumeRestore(raw).spec, VolumeRestore(raw).status.resolved
-        makes_none = spec.dry_run or spec.drill or spec.standby is StandbyMode.UPDATE
-        if not resolved or makes_none or ClaimRestore(raw).is_given_up:
+        keeps_no_volume = spec.dry_run or spec.drill or spec.standby is StandbyMode.UPDATE
+        if not resolved or keeps_no_volume or ClaimRestore(raw).is_given_up:
             continue
         if resolved.bank_name != bank and (resolved.bank_name != own_bank or resolved.site == site):
             continue
         source = VolumeRestore(raw).status.source
-        if resolved.site == site and not (source and source.id in made_here):
+        if resolved.site == site and not (source and source.id in restored_ids):
             raise InvalidSpec(
                 f"--site {site} is the site that {title(raw)} was restored from; give this one a new name"
             )
@@ -58,8 +55,8 @@ def restores_from(cluster: Cluster, bank: str, site: str, own_bank: str = "") ->
 def protect(
     cluster: Cluster, bank: str, credentials: Raw, restores: Sequence[Raw], arguments: argparse.Namespace
 ) -> tuple[list[Raw], bool]:
-    """Starts a run of each policy of the bank, or of a new one if it has none. Returns their VolumeBackups, and whether
-    every policy has run and every restored volume is included."""
+    """Start a run of each policy of the bank, or of a new policy if it has none. Return their VolumeBackups, and
+    whether every policy has run and every restored volume is included."""
     trigger = datetime.now(UTC).isoformat()
     policies = [
         raw
@@ -79,8 +76,8 @@ def protect(
             started.append(cluster.api.merge_patch(cluster.path(raw), {"spec": {"trigger": trigger}}))
     stuck = _not_begun(cluster, started, trigger)
     for raw in stuck:
-        why = next((f"{each.reason}: {each.message}" for each in problems(raw)), "the operator has not answered")
-        say(f"{title(raw)} has not started a run: {why}")
+        cause = next((f"{each.reason}: {each.message}" for each in problems(raw)), "the operator has not answered")
+        say(f"{title(raw)} has not started a run: {cause}")
     backups = _backups(cluster, bank, trigger)
     if (missing := _left_out(cluster, restores, backups)) or not backups:
         what = f"these restored volumes: {format_names(missing)}" if missing else f"a volume into bank/{bank}"
@@ -96,12 +93,12 @@ def conclude(
     failed: Sequence[str],
     arguments: argparse.Namespace,
 ) -> int:
-    """Waits for the backups of each namespace, and returns the exit code. `failed` are the namespaces with a problem."""
+    """Wait for the backups of each namespace and return the exit code. `failed` lists namespaces with a problem."""
     ended: list[Raw] = []
     if started:
         say(f"Waiting for the backups; {FIRST_BACKUP_IS_FULL}. They continue if you interrupt this command.")
-    for cluster, backups, own in started:
-        ended += watch(cluster, backups, own, lambda raw: has_delivered(raw) or is_stalled(raw))
+    for cluster, backups, options in started:
+        ended += watch(cluster, backups, options, lambda raw: has_delivered(raw) or is_stalled(raw))
     if ended:
         report(ended, arguments.output)
     if namespaces := {*failed, *(VolumeBackup(raw).metadata.namespace for raw in ended if not has_delivered(raw))}:
@@ -117,7 +114,7 @@ def conclude(
 
 
 def _new_policies(restores: Sequence[Raw], namespace: str, bank: str, credentials: Raw) -> Iterator[Raw]:
-    """The volumes of PVCs are selected by their namespace, because their ids change with each rollback."""
+    """Yield policies for the restored volumes. PVCs are selected by namespace, as a rollback changes volume IDs."""
     found = list(map(ClaimRestore, restores))
     ids = [each.view.status.created_volume_id for each in found if not each.claim]
     selectors: list[Raw] = [{"metadata": {CSI_CLAIM_NAMESPACE: namespace}}] if len(ids) < len(found) else []
@@ -128,7 +125,7 @@ def _new_policies(restores: Sequence[Raw], namespace: str, bank: str, credential
 
 
 def _not_begun(cluster: Cluster, policies: list[Raw], trigger: str) -> list[Raw]:
-    """Waits for the runs to begin, and returns the policies whose run has not."""
+    """Wait for the triggered runs to start, and return the policies whose run has not started in time."""
     deadline = time.monotonic() + START_SECONDS
     for current in cluster.follow(policies):
         waiting = [raw for raw in current if VolumeBackupPolicy(raw).status.last_trigger != trigger]
@@ -138,18 +135,18 @@ def _not_begun(cluster: Cluster, policies: list[Raw], trigger: str) -> list[Raw]
 
 
 def _backups(cluster: Cluster, bank: str, trigger: str) -> list[Raw]:
-    """Those of these runs, and earlier ones that were running: a run skips their volumes."""
+    """Return the backups of the triggered runs, and those that were already running, whose volumes a run skips."""
     began = datetime.fromisoformat(trigger).replace(microsecond=0)
 
-    def counts(backup: VolumeBackup) -> bool:
+    def is_relevant(backup: VolumeBackup) -> bool:
         is_ours = backup.metadata.labels.get(TRIGGER_LABEL) == trigger_digest(trigger)
         return is_ours or (backup.spec.bank_ref.name == bank and (backup.status.completed_at or began) >= began)
 
-    return [raw for raw in cluster.all(VOLUME_BACKUP, POLICY_LABEL) if counts(VolumeBackup(raw))]
+    return [raw for raw in cluster.all(VOLUME_BACKUP, POLICY_LABEL) if is_relevant(VolumeBackup(raw))]
 
 
 def _left_out(cluster: Cluster, restores: Sequence[Raw], backups: Sequence[Raw]) -> list[str]:
-    """The restored volumes without one of these backups, unless a later restore has given their PVC another volume."""
+    """Describe each restored volume that has none of `backups`, unless another restored volume of its PVC has one."""
     included = {VolumeBackup(raw).metadata.labels.get(VOLUME_LABEL) for raw in backups}
     history = History(cluster.all(VOLUME_RESTORE))
     return [

@@ -1,8 +1,7 @@
-"""`cinderbank job FILE`: runs the transfer, check or collection that a job file describes.
+"""`cinderbank job FILE`: runs the transfer, check or garbage collection that a job file describes.
 
-Progress and result are written to stdout as events (jobs/job.py), logs to stderr. Exit codes: 0 success, with a
-`result` as the last line; 65 permanent failure, 75 retry later, both with an `error`; 130 terminated. A job may be
-killed at any moment: without its seal a backup does not exist, and collections and checks start again.
+Events (jobs/job.py) go to stdout, and logs to stderr. The last event is a `result` with exit code 0, or an `error` with
+65 or 75. A job may be killed at any moment: a backup does not exist without its commit record, and other jobs restart.
 """
 
 from __future__ import annotations
@@ -62,7 +61,7 @@ OK, REFUSED, TRY_AGAIN, ENDED = 0, 65, 75, 130
 
 
 def run(argv: Sequence[str]) -> NoReturn:
-    """Runs `cinderbank job` with these arguments."""
+    """Run `cinderbank job` with these arguments."""
     job(parse("job", job, argv))
 
 
@@ -121,10 +120,10 @@ def _outcome(file: Path) -> Result | JobFailed:
         return JobFailed("OutOfMemory", "the job has too little memory", retryable=True)
     except Exception as error:  # noqa: BLE001
         # Its text may contain a URL or a header; the class and the position are enough.
-        place = traceback.extract_tb(error.__traceback__)[-1]
-        what = f"unexpected {type(error).__name__} at {Path(place.filename).name}:{place.lineno}"
-        log.error("%s", what)
-        return JobFailed(Retryable.default_reason, what, retryable=True)
+        frame = traceback.extract_tb(error.__traceback__)[-1]
+        summary = f"unexpected {type(error).__name__} at {Path(frame.filename).name}:{frame.lineno}"
+        log.error("%s", summary)
+        return JobFailed(Retryable.default_reason, summary, retryable=True)
 
 
 HOUR = 3600.0
@@ -135,24 +134,24 @@ MOST_BYTES: dict[type, int] = {CollectionRequest: 384 << 20}
 MOST_OF_OTHERS_BYTES = 512 << 20
 """Limits the memory that is reserved, which is more than is used: it includes the stack of each thread."""
 CHUNKS = 32
-"""Room for so many chunks is added to that."""
+"""The default limit is raised by the size of this many chunks."""
 LIBRBD_BYTES = 256 << 20
-"""Room for the stacks of its threads, which have the usual size."""
+"""Additional memory for the stacks of librbd's threads, which have the default size."""
 STACK_BYTES = 1 << 20
-"""With the usual 8 MiB, the threads of a distant store would take all of that limit."""
+"""With the default of 8 MiB, the threads for a distant object store would use up the memory limit."""
 
 
 def _bound(job: Job) -> None:
-    """Limit the time and the memory of this process: a cloud or an S3 store can answer without an end."""
+    """Limit the time and memory of this process, because a cloud or an S3 store can send an endless response."""
     threading.stack_size(STACK_BYTES)
     heap_trimming.watch()
     kind = type(job.request)
     chunks_bytes = CHUNKS * max(bank.chunk_bytes for bank in job.access.banks)
-    most_bytes = MOST_BYTES.get(kind, MOST_OF_OTHERS_BYTES + chunks_bytes)
-    most_bytes += LIBRBD_BYTES if isinstance(volume_in(job.request), RbdVolume) else 0
-    _, allowed = resource.getrlimit(resource.RLIMIT_DATA)
-    if allowed == resource.RLIM_INFINITY or allowed > most_bytes:
-        resource.setrlimit(resource.RLIMIT_DATA, (most_bytes, most_bytes))
+    max_bytes = MOST_BYTES.get(kind, MOST_OF_OTHERS_BYTES + chunks_bytes)
+    max_bytes += LIBRBD_BYTES if isinstance(volume_in(job.request), RbdVolume) else 0
+    _, hard_limit = resource.getrlimit(resource.RLIMIT_DATA)
+    if hard_limit == resource.RLIM_INFINITY or hard_limit > max_bytes:
+        resource.setrlimit(resource.RLIMIT_DATA, (max_bytes, max_bytes))
     seconds = LONGEST_SECONDS.get(kind, LONGEST_OF_OTHERS_SECONDS)
     timer = threading.Timer(seconds, _end_late, [seconds])
     timer.daemon = True
@@ -173,12 +172,12 @@ def do(job: Job, file: Path | None = None) -> Result | JobFailed:
     Each kind of job imports what only it needs: this halves the start-up time and the memory of a process.
     """
     deny(job.access.denied_networks)
-    with ExitStack() as opened:
+    with ExitStack() as stack:
 
         def open_bank(position: int, limited: bool = False) -> StoredBank:
             access = job.access
             renewal = Renewal(partial(keys_in, file, access, position), access.renewal_seconds) if file else None
-            return _open_bank(access.banks[position], opened, renewal, limited=limited)
+            return _open_bank(access.banks[position], stack, renewal, limited=limited)
 
         match job.request:
             case CheckRequest() as request:
@@ -190,11 +189,11 @@ def do(job: Job, file: Path | None = None) -> Result | JobFailed:
 
                 return run_collection(request, open_bank(0))
             case request:
-                return _transfer(request, job.access, opened, partial(open_bank, limited=True))
+                return _transfer(request, job.access, stack, partial(open_bank, limited=True))
 
 
 def _transfer(
-    request: Transfer, access: JobAccess, opened: ExitStack, open_bank: Callable[[int], StoredBank]
+    request: Transfer, access: JobAccess, stack: ExitStack, open_bank: Callable[[int], StoredBank]
 ) -> TransferSucceeded:
     volume = volume_in(request)
     meter = ProgressMeter((volume or request).size_bytes, tell)
@@ -205,7 +204,7 @@ def _transfer(
         copy = run_copy(request, source, target, meter)
         return TransferSucceeded(meter.now(), copy.description.content_hash)
     bank = open_bank(0)
-    glance, key_manager = (None, None) if volume else _open_cloud(access, opened)
+    glance, key_manager = (None, None) if volume else _open_cloud(access, stack)
     match request:
         case BackupTransfer():
             content_hash = run_backup(
@@ -227,7 +226,7 @@ def _transfer(
             return TransferSucceeded(meter.now(), restored.content_hash, restored.lost)
 
 
-def _open_cloud(access: JobAccess, opened: ExitStack) -> tuple[ImageData, KeyManager]:
+def _open_cloud(access: JobAccess, stack: ExitStack) -> tuple[ImageData, KeyManager]:
     if access.cloud is None:
         raise _incomplete("cloud")
     with importing():
@@ -236,10 +235,10 @@ def _open_cloud(access: JobAccess, opened: ExitStack) -> tuple[ImageData, KeyMan
         from cinderbank.openstack.session import connect, parse_cloud
     cacert = None
     if access.cloud.authorities:
-        cacert = opened.enter_context(secret_files({"cacert.pem": access.cloud.authorities})) / "cacert.pem"
+        cacert = stack.enter_context(secret_files({"cacert.pem": access.cloud.authorities})) / "cacert.pem"
     with naming(access.cloud.secret):
         connection = connect(parse_cloud(access.cloud.clouds_yaml, access.cloud.name), cacert=cacert)
-    opened.callback(connection.close)
+    stack.callback(connection.close)
     return OpenStackGlance(connection), OpenStackKeyManager(connection)
 
 
@@ -247,11 +246,11 @@ def _incomplete(field: str) -> InvalidSpec:
     return InvalidSpec(f"job file: access.{field}: missing", reason="InvalidJob")
 
 
-def _open_bank(config: BankConfig, opened: ExitStack, renewal: Renewal | None, *, limited: bool) -> StoredBank:
-    """Open a bank; it is closed with `opened`. Only transfers are `limited` by the bandwidth of the bank."""
+def _open_bank(config: BankConfig, stack: ExitStack, renewal: Renewal | None, *, limited: bool) -> StoredBank:
+    """Open a bank; it is closed with `stack`. Only transfers are `limited` by the bandwidth of the bank."""
     if not limited:
         config = replace(config, bandwidth_bytes_per_second=None)
     if config.authorities is not None and isinstance(config.location, S3Location):
-        folder = opened.enter_context(secret_files({"ca.pem": config.authorities}))
+        folder = stack.enter_context(secret_files({"ca.pem": config.authorities}))
         config = replace(config, location=replace(config.location, ca_file=str(folder / "ca.pem")))
-    return opening.open_bank(config, opened.enter_context(closing(opening.open_store(config, renewal))))
+    return opening.open_bank(config, stack.enter_context(closing(opening.open_store(config, renewal))))

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 class _Command:
     has_plan: bool
     api: KubeApi | None = None
-    """Its first connection that has a context. The ServiceAccount of a Pod has none."""
+    """The command's first connection that has a context. The ServiceAccount of a Pod has none."""
     has_named_context: bool = False
 
 
@@ -26,7 +26,7 @@ _command: ContextVar[_Command | None] = ContextVar("command", default=None)
 
 @contextmanager
 def command_scope(*, has_plan: bool) -> Iterator[None]:
-    """Encloses one command. Outside of it, as in shell completion, nothing is remembered or printed."""
+    """Track the context of one command. Outside the block, as in completion, nothing is remembered or printed."""
     token = _command.set(_Command(has_plan))
     try:
         yield
@@ -35,8 +35,8 @@ def command_scope(*, has_plan: bool) -> Iterator[None]:
 
 
 def connect(kubeconfig: str | None, context: str | None) -> tuple[KubeApi, str]:
-    """Like `connect_as_user`, but a later `kubectl config use-context` does not affect the command. Warns once if the
-    kubeconfig files disagree."""
+    """Return an API client and its default namespace. Reuse the command's first context, so that a later `kubectl
+    config use-context` does not affect it. Warn once if the kubeconfig files disagree."""
     from cinderbank.kube.client import connect_as_user  # the Kubernetes client takes a second to load
 
     api, namespace = connect_as_user(kubeconfig, context or name())
@@ -48,25 +48,25 @@ def connect(kubeconfig: str | None, context: str | None) -> tuple[KubeApi, str]:
 
 
 def forget() -> None:
-    """For a command that has looked for a BackupBank, and continues without the cluster."""
+    """Forget the context, for a command that has searched for a BackupBank and continues without the cluster."""
     if command := _command.get():
         command.api = None
 
 
 def name() -> str | None:
-    """Returns None if the command has not used a kubeconfig."""
+    """Return the name of the command's kubeconfig context, or None if it has not used a kubeconfig."""
     command = _command.get()
     return command.api.context if command and command.api else None
 
 
 def plan_line() -> tuple[str, str | None]:
-    """Returns a line for `print_labeled`. It includes the server, because many clusters have the same context name."""
+    """Return the context as a line for `print_labeled`, with the server, as many clusters share a context name."""
     command = _command.get()
     return "Context:", f"{command.api.context} ({command.api.address})" if command and command.api else None
 
 
 def announce() -> None:
-    """Prints `plan_line` on stderr, once, if the command has a plan. For output in which that line has no place."""
+    """Print the context on stderr, once, if the command offers --dry-run. Use it where no plan shows `plan_line`."""
     if (command := _command.get()) and command.api and command.has_plan and not command.has_named_context:
         command.has_named_context = True
         print(*plan_line(), file=sys.stderr, flush=True)

@@ -20,7 +20,7 @@ from cinderbank.errors import InvalidSpec, SourceGone, Unavailable
 from cinderbank.kube.objects import Raw
 
 FOLLOW_PAUSES = 3
-"""Each look reads whole logs."""
+"""--follow polls less often than other commands, because each poll reads the logs in full."""
 
 
 @options(
@@ -74,7 +74,7 @@ def logs(arguments: argparse.Namespace) -> int:
     return OK
 
 
-def _follow(cluster: Cluster, raw: Raw | None, seen: set[Line]) -> None:
+def _follow(cluster: Cluster, raw: Raw | None, printed: set[Line]) -> None:
     while not (raw and is_over(raw)):
         for _ in range(FOLLOW_PAUSES):
             cluster.pause()
@@ -84,8 +84,8 @@ def _follow(cluster: Cluster, raw: Raw | None, seen: set[Line]) -> None:
             except SourceGone:
                 return
             lines = log_of(cluster, raw).lines
-            _print([each for each in lines if each not in seen])
-            seen = set(lines)
+            _print([each for each in lines if each not in printed])
+            printed = set(lines)
 
 
 def _print(lines: list[Line]) -> None:

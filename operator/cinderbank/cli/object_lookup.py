@@ -1,4 +1,4 @@
-"""Finds our objects by what users call them, and reads what several commands show of them."""
+"""Finds custom resources by the names that users type, and formats the fields that several commands show."""
 
 from __future__ import annotations
 
@@ -28,7 +28,6 @@ NEWEST = 10
 
 
 def run_of(raw: Raw) -> Run:
-    """Returns the view of a VolumeBackup or a VolumeRestore."""
     return VolumeBackup(raw) if raw["kind"] == VOLUME_BACKUP else VolumeRestore(raw)
 
 
@@ -47,22 +46,21 @@ def needs_attention(raw: Raw) -> bool:
 
 
 def moment_of(raw: Raw) -> datetime:
-    """Returns the time by which objects are sorted."""
     found = typed(raw)
     snapshot_time = found.status.snapshot_time if isinstance(found, RecoveryPoint) else None
     return snapshot_time or found.metadata.creation_timestamp or EPOCH
 
 
 def names_of(raw: Raw) -> set[str]:
-    """Returns the name of the object, and the names and ids of its volume."""
-    found, claim = typed(raw), claim_in(raw)
-    names: list[str | None] = [found.metadata.name, claim, claim.partition("/")[2]]
+    """Return the name of the object, and the names and IDs of its volume and PVC."""
+    found, pvc = typed(raw), claim_in(raw)
+    names: list[str | None] = [found.metadata.name, pvc, pvc.partition("/")[2]]
     if isinstance(found, Run) and (volume := found.status.source):
         names += [volume.name, volume.id]
     match found:
         case VolumeBackup():
-            source, of_claim = found.spec.source, found.spec.source.persistent_volume_claim
-            names += [found.volume_name, source.volume_name, source.volume_id, of_claim.name if of_claim else None]
+            source, pvc_ref = found.spec.source, found.spec.source.persistent_volume_claim
+            names += [found.volume_name, source.volume_name, source.volume_id, pvc_ref.name if pvc_ref else None]
         case VolumeRestore():
             names += [found.spec.target.name, ClaimRestore(raw).claim]
         case RecoveryPoint():
@@ -71,9 +69,9 @@ def names_of(raw: Raw) -> set[str]:
 
 
 def cell_of(raw: Raw, column: Column) -> str:
-    """Evaluates the two forms of JSONPath that the columns of our CRDs have."""
-    of_condition = re.search(r'type=="(\w+)"\)\]\.(\w+)', column.path)
-    value = condition(raw, of_condition[1]).get(of_condition[2]) if of_condition else at(raw, column.path[1:])
+    """Return the text of an object's cell. Supports the two forms of JSONPath that the columns of our CRDs use."""
+    match = re.search(r'type=="(\w+)"\)\]\.(\w+)', column.path)
+    value = condition(raw, match[1]).get(match[2]) if match else at(raw, column.path[1:])
     if column.type == "date" and (moment := time_of(value)):
         return age_of(moment) if column.name in ("Age", "Lag") else f"{moment:%Y-%m-%d %H:%M:%S}Z"
     if isinstance(value, dict):
@@ -82,8 +80,8 @@ def cell_of(raw: Raw, column: Column) -> str:
 
 
 def cells_of(raw: Raw, *, wide: bool) -> dict[str, str]:
-    """Returns the cells of an object by the names of their columns, with what JSONPath cannot say: whether a lock has
-    ended, and what `at` means for a bank. Locks are there also without `wide`."""
+    """Return an object's cells by column name, with what JSONPath cannot express: whether a lock has expired, and that
+    `spec.at` makes a bank read-only. Locks are included even without `wide`."""
     found, cells = typed(raw), {}
     for column in COLUMNS[raw["kind"]]:
         if column is LOCKED_UNTIL and isinstance(found, VolumeBackup | RecoveryPoint):
@@ -102,7 +100,7 @@ def age_of(moment: datetime) -> str:
 
 
 def named_objects(cluster: Cluster, words: Sequence[str], *, by_volume: bool = False) -> list[Raw]:
-    """Finds `NAME...`, `KIND/NAME...` or `KIND NAME...`. With `by_volume`, the name of a volume stands for its newest
+    """Find `NAME...`, `KIND/NAME...` or `KIND NAME...`. With `by_volume`, the name of a volume stands for its newest
     backup or restore. Raises SourceGone, InvalidSpec."""
     if len(words) > 1 and words[0].lower() in KINDS:
         words = [f"{words[0]}/{name}" for name in words[1:]]
@@ -111,8 +109,8 @@ def named_objects(cluster: Cluster, words: Sequence[str], *, by_volume: bool = F
         try:
             found.append(cluster.find(given))
         except SourceGone:
-            named, name = kind_and_name(given)
-            kinds = [named] if named else [VOLUME_BACKUP, VOLUME_RESTORE]
+            named_kind, name = kind_and_name(given)
+            kinds = [named_kind] if named_kind else [VOLUME_BACKUP, VOLUME_RESTORE]
             runs = [raw for kind in kinds for raw in cluster.all(kind) if name in names_of(raw)]
             if not runs:
                 raise
@@ -123,7 +121,7 @@ def named_objects(cluster: Cluster, words: Sequence[str], *, by_volume: bool = F
 
 
 def next_step(raw: Raw, arguments: argparse.Namespace) -> str:
-    """Says how a backup or restore goes on after the user has followed the advice. Empty if there is nothing to do."""
+    """Return how the user continues a backup or restore after following the advice, or "" if nothing is needed."""
     run = typed(raw)
     if not isinstance(run, Run) or is_ready(raw) or run.metadata.deletion_timestamp:
         return ""

@@ -30,12 +30,12 @@ _STAGES: dict[str, str] = {
     SwapStage.STOPPED: "no Pod uses the old volume",
     **dict.fromkeys(PUTTING_BACK, "reverting to the old volumes"),
 }
-"""While a swap does not wait, its conditions only describe the phase."""
+"""Descriptions of the rollback stages. Unless a rollback is waiting, its conditions describe only the phase."""
 
 
 class Progress:
-    """Writes to stderr. A terminal gets one line for each object, which is redrawn. A log gets a new line for each
-    phase, each problem, and each tenth of the data."""
+    """Shows progress on stderr. A terminal gets one line for each object, which is redrawn. A log gets a new line for
+    each phase, each problem, and each tenth of the data."""
 
     def __init__(self) -> None:
         self._drawn = 0
@@ -55,8 +55,8 @@ class Progress:
     def _draw(self, objects: Sequence[Raw], width: int) -> None:
         # The cursor cannot return to a line that has left the screen, and a wrapped line would count twice.
         columns, rows = shutil.get_terminal_size()
-        room = max(rows - 2, 1)
-        shown = objects if len(objects) <= room else sorted(objects, key=_rank)[:room]
+        max_lines = max(rows - 2, 1)
+        shown = objects if len(objects) <= max_lines else sorted(objects, key=_rank)[:max_lines]
         lines = [_line(raw, width) for raw in shown]
         if len(objects) > 1:
             lines.append(f"{sum(map(has_delivered, objects))} of {len(objects)} completed")
@@ -89,27 +89,26 @@ def _line(raw: Raw, width: int) -> str:
 
 
 def _phase(raw: Raw) -> str:
-    """The phase; while a volume is on its way to a claim, the stage."""
+    """Return the phase of a run, or its stage while a rollback or reservation is in progress."""
     run = run_of(raw)
-    swap = run.status.swap if isinstance(run, VolumeRestore) and not run.status.outcome else None
-    if swap and swap.decision in PUTTING_BACK:
-        return str(swap.decision)
-    return str((swap and swap.stage) or run.status.phase or "")
+    rollback = run.status.swap if isinstance(run, VolumeRestore) and not run.status.outcome else None
+    if rollback and rollback.decision in PUTTING_BACK:
+        return str(rollback.decision)
+    return str((rollback and rollback.stage) or run.status.phase or "")
 
 
 def report(objects: Sequence[Raw], output: str, skipped: Mapping[str, Problem] | None = None) -> int:
-    """Prints the results to stdout, and each problem with its advice to stderr. Returns the exit code of the objects.
-
-    `skipped` says by name why other work was not begun."""
+    """Print the results to stdout, and each problem with its advice to stderr. Return the exit code for `objects`.
+    `skipped` has the reasons why other work was not started, by name."""
     skipped = skipped or {}
     if output == "json":
         refused = [{"name": name, **asdict(problem)} for name, problem in skipped.items()]
         print_json({"items": objects, **({"problems": refused} if refused else {})})
     else:
-        is_spread = len({run_of(raw).metadata.namespace for raw in objects}) > 1
+        shows_namespace = len({run_of(raw).metadata.namespace for raw in objects}) > 1
         rows = list(map(_result, objects))
         locks = "locked-until" * any(row["locked-until"] for row in rows)
-        print_table(f"{'namespace' * is_spread} name phase snapshotAt backupID volumeID {locks}", rows)
+        print_table(f"{'namespace' * shows_namespace} name phase snapshotAt backupID volumeID {locks}", rows)
     sys.stdout.flush()
     for raw in objects:
         _warn_about_ceph(raw)
@@ -120,10 +119,10 @@ def report(objects: Sequence[Raw], output: str, skipped: Mapping[str, Problem] |
 
 
 def _warn_about_ceph(raw: Raw) -> None:
-    """Neither case fails the run. What the administrator has not allowed is expected, and gets no warning."""
+    """Warn if a run could not use Ceph although that is allowed, or found a missed change. Neither fails the run."""
     run = run_of(raw)
-    if (why := run.status.no_ceph) and why.reason != CEPH_NOT_ALLOWED:
-        say(f"Warning: {title(raw)} could not use the Ceph transport: {why.message}.")
+    if (cause := run.status.no_ceph) and cause.reason != CEPH_NOT_ALLOWED:
+        say(f"Warning: {title(raw)} could not use the Ceph transport: {cause.message}.")
     if isinstance(run, VolumeBackup) and run.status.missed_change:
         say(f"Warning: {title(raw)}: {run.status.missed_change}.")
 

@@ -56,12 +56,12 @@ def _section(name: str) -> Iterator[str]:
         return
     yield "| Argument | Description |\n|---|---|"
     for option in declared:
-        how = option.how
-        value = how.get("metavar") or option.names[-1].lstrip("-").upper()
+        kwargs = option.how
+        value = kwargs.get("metavar") or option.names[-1].lstrip("-").upper()
         if not option.names[0].startswith("-"):
-            form = {"?": "[{}]", "*": "[{} ...]", "+": "{} ..."}.get(how.get("nargs", ""), "{}").format(value)
+            form = {"?": "[{}]", "*": "[{} ...]", "+": "{} ..."}.get(kwargs.get("nargs", ""), "{}").format(value)
         else:
-            form = ", ".join(option.names) + ("" if how.get("action") == "store_true" else f" {value}")
-        choices = f" (one of: {', '.join(how['choices'])})" if "choices" in how else ""
-        yield f"| `{form}` | {_linked(how.get('help', '').replace('%%', '%'))}{choices} |"
+            form = ", ".join(option.names) + ("" if kwargs.get("action") == "store_true" else f" {value}")
+        choices = f" (one of: {', '.join(kwargs['choices'])})" if "choices" in kwargs else ""
+        yield f"| `{form}` | {_linked(kwargs.get('help', '').replace('%%', '%'))}{choices} |"
     yield ""

@@ -1,7 +1,7 @@
 """The table of all commands. Dispatch, help, completion and docs/reference/commands.md are derived from it.
 
-The table names modules, and only that of the chosen command is imported: the memory of a job counts for every transfer,
-and it needs neither kopf nor the Kubernetes client.
+The table names modules, so that only the chosen command is imported. This saves memory in every job, which needs
+neither kopf nor the Kubernetes client.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from cinderbank.cli.command import BANK_AND_OUTPUT, CLUSTER, Function, Option
 
 class Command(NamedTuple):
     module: str
-    """Below cinderbank.cli. It has a function of its own name. Empty for a group of commands."""
+    """The module below `cinderbank.cli`, which has a function of the same name. Empty for a group of commands."""
     summary: str
 
 
@@ -101,22 +101,21 @@ SERVICES = frozenset({"operator", "job"})
 """Commands that programs start. They report errors and handle signals themselves."""
 
 NEED_A_READER = frozenset({"logs", "ui", "files list", "files ls", "bank list", "bank ls", "bank serve"})
-"""Commands that may run for long, and only for the one who reads them. They end when stdout or the terminal is lost.
-All other commands finish their work first."""
+"""Long-running commands that are useless without a reader. Only these exit when stdout or the terminal is lost."""
 
 DEPRECATED = {"bank key rotate": "use `cinderbank bank key add FILE`, then `cinderbank bank key remove ID`"}
 """Commands that work, and print a warning that ends with this text."""
 
 
 class Group(NamedTuple):
-    """The first words of several commands."""
+    """A prefix that several commands share, such as `bank key`."""
 
     usage: str
     description: str
     early: Sequence[Option] = ()
-    """Options of its commands that may also come before the next word."""
+    """The options that may also precede the subcommand."""
     early_successor: str = ""
-    """Set if that place is deprecated."""
+    """The advice to print if options before the subcommand are deprecated."""
     examples: Sequence[str] = ()
 
 
@@ -151,12 +150,12 @@ GROUPS = {
 
 
 def documented() -> list[str]:
-    """Returns the commands that have a help text of their own, which excludes groups and aliases."""
+    """Return the commands that have a help text of their own, which excludes groups and aliases."""
     return [name for name in COMMANDS if name not in GROUPS and name not in ALIASES]
 
 
 def below(group: str) -> dict[str, Command]:
-    """Returns the commands and groups in a group, at any depth, by the words that follow its own."""
+    """Return the commands and groups in a group, at any depth, keyed by their names without the group's prefix."""
     prefix = f"{group} ".lstrip()
     return {name.removeprefix(prefix): each for name, each in COMMANDS.items() if name.startswith(prefix)}
 
@@ -167,7 +166,7 @@ class Line(NamedTuple):
     name: str
     """A key of COMMANDS or GROUPS."""
     early: dict[str, list[str]]
-    """The options that came within the name, by the group that they followed."""
+    """The options that preceded a subcommand, keyed by the group that they followed."""
     rest: list[str]
 
     @property
@@ -176,7 +175,7 @@ class Line(NamedTuple):
 
 
 def split(words: Sequence[str]) -> Line:
-    """Finds the longest name with which the words begin."""
+    """Split a command line after the longest command or group name with which it begins."""
     name, early, rest = "", dict[str, list[str]](), list(words)
     while rest and name in GROUPS:
         flags = {flag for option in GROUPS[name].early for flag in option.names}
@@ -192,7 +191,7 @@ def split(words: Sequence[str]) -> Line:
 
 
 def load(command: str) -> Function:
-    """Imports the function of a command."""
+    """Import and return the function of a command."""
     module = COMMANDS[command].module
     function: Function = function_of(module, module.removesuffix(".command").rpartition(".")[2])
     return function
@@ -204,7 +203,7 @@ def function_of(module: str, command: str) -> Any:
 
 @contextmanager
 def importing() -> Iterator[None]:
-    """Keeps Python's garbage collector away from the imported modules. That saves a quarter of the time to start."""
+    """Exempt the modules imported in the block from Python's garbage collector, which cuts start-up time by 25 %."""
     gc.disable()
     try:
         yield

@@ -1,4 +1,4 @@
-"""The options that say which backups to keep. `schedule` and `bank prune` have the same."""
+"""The retention options, which `schedule` and `bank prune` share."""
 
 from __future__ import annotations
 
@@ -58,13 +58,13 @@ KEEP = (
 
 
 def retention_of(arguments: argparse.Namespace) -> dict[str, object]:
-    """Returns the fields of spec.retention that the options name."""
-    asked = {f"keep{name.title()}": vars(arguments)[f"keep_{name}"] for name in ("last", *_PERIODS, "within")}
-    return {field: value for field, value in asked.items() if value is not None}
+    """Return the fields of `spec.retention` that the options set."""
+    values = {f"keep{name.title()}": vars(arguments)[f"keep_{name}"] for name in ("last", *_PERIODS, "within")}
+    return {field: value for field, value in values.items() if value is not None}
 
 
 def zone_of(arguments: argparse.Namespace) -> str:
-    """Returns a name of the IANA database; UTC if the zone of this machine has none."""
-    here = os.environ.get("TZ", "").lstrip(":") or str(Path("/etc/localtime").resolve())
-    name = here.rpartition("zoneinfo/")[2]
+    """Return the IANA name of --time-zone or else of the local time zone, or UTC if the local one has no name."""
+    local_zone = os.environ.get("TZ", "").lstrip(":") or str(Path("/etc/localtime").resolve())
+    name = local_zone.rpartition("zoneinfo/")[2]
     return str(arguments.time_zone or (name if _is_zone(name) else UTC_NAME))

@@ -134,16 +134,16 @@ def schedule(arguments: argparse.Namespace) -> int:
     runs = next_runs(spec, datetime.now(UTC))
     template = spec["template"]["spec"]
     if not old or arguments.now or template.get("bankRef") != old["spec"]["template"]["spec"].get("bankRef"):
-        cluster.require_writable([template])  # a policy that is on such a bank already can still be changed
+        cluster.require_writable([template])  # a policy that already uses a read-only bank can still be changed
     backend.credentials = spec["template"]["spec"]["cloudCredentialsRef"]
-    named = resolved(backend, "schedule", [each for each in arguments.volumes if not re.search(r"[*?\[]", each)])
+    lookup = resolved(backend, "schedule", [each for each in arguments.volumes if not re.search(r"[*?\[]", each)])
     body = policy_body(name, spec)
     with redirect_stdout(sys.stdout if arguments.dry_run and arguments.output != "json" else sys.stderr):
-        _show(body, runs, named)
+        _show(body, runs, lookup)
         if old:
             print_labeled(spec_changes(old["spec"], spec), width=WIDTH)
             print_labeled((("Warning:", each) for each in change_warnings(old, spec)), width=WIDTH)
-    if missing := {label: it for label, it in named.problems.items() if it.reason == "VolumeNotFound"}:
+    if missing := {label: it for label, it in lookup.problems.items() if it.reason == "VolumeNotFound"}:
         for label, problem in missing.items():
             print_labeled([("Not possible:", label), *problem_lines(problem)], sys.stderr)
         return FAILED
@@ -160,19 +160,19 @@ def schedule(arguments: argparse.Namespace) -> int:
 
 
 def _selector(arguments: argparse.Namespace) -> Raw:
-    found = selector_of(arguments.volumes)
+    selector = selector_of(arguments.volumes)
     if arguments.server:
         ids = [each.lower() for each in arguments.server if is_uuid(each.lower())]
         others = [each for each in arguments.server if each.lower() not in ids]
-        found["servers"] = {field: it for field, it in (("ids", ids), ("names", others)) if it}
-    found = merged(found, {"metadata": dict(arguments.property) or None})
+        selector["servers"] = {field: it for field, it in (("ids", ids), ("names", others)) if it}
+    selector = merged(selector, {"metadata": dict(arguments.property) or None})
     labels = arguments.claims
     if stateful_set := vars(arguments).get("statefulset"):
         labels = labels_of_stateful_set(cluster_of(arguments), stateful_set)
-    found = merged(found, {"persistentVolumeClaims": labels and {"matchLabels": labels}})
-    if arguments.all and found:
+    selector = merged(selector, {"persistentVolumeClaims": labels and {"matchLabels": labels}})
+    if arguments.all and selector:
         raise InvalidSpec("specify --all-volumes or names, not both")
-    return {"volumeNames": ["*"]} if arguments.all else found
+    return {"volumeNames": ["*"]} if arguments.all else selector
 
 
 def _name_for(arguments: argparse.Namespace) -> str:
@@ -189,7 +189,7 @@ def _cron(arguments: argparse.Namespace) -> str | None:
 
 
 def _with_options(spec: Raw, arguments: argparse.Namespace) -> Raw:
-    asked = {
+    overrides = {
         "schedule": _cron(arguments),
         "timeZone": arguments.time_zone,
         "retention": retention_of(arguments) or None,
@@ -197,7 +197,7 @@ def _with_options(spec: Raw, arguments: argparse.Namespace) -> Raw:
         "selector": {"exclude": selector_of(arguments.exclude)} if arguments.exclude else None,
         "trigger": f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}" if arguments.now else None,
     }
-    changed = merged(spec, {field: value for field, value in asked.items() if value is not None})
+    changed = merged(spec, {field: value for field, value in overrides.items() if value is not None})
     return with_fields(VOLUME_BACKUP_POLICY, changed, arguments.set)
 
 
@@ -230,7 +230,7 @@ def _changed(old: Raw, selector: Raw, backend: InCluster, arguments: argparse.Na
 
 
 def _print_yaml(name: str, selector: Raw, arguments: argparse.Namespace) -> int:
-    """Needs a cluster only for the defaults of bank and credentials."""
+    """Print a new policy as YAML without creating it. Unless --statefulset is given, this needs no cluster."""
     try:
         backend = None if arguments.bank and arguments.credentials else InCluster(cluster_of(arguments), arguments)
     except InvalidSpec:
@@ -250,17 +250,17 @@ def _print_yaml(name: str, selector: Raw, arguments: argparse.Namespace) -> int:
     return OK
 
 
-def _show(body: Raw, runs: list[datetime], named: Named) -> None:
+def _show(body: Raw, runs: list[datetime], lookup: Named) -> None:
     spec = VolumeBackupPolicySpec.read(body["spec"], "spec")
     selector, volumes = spec.volumes, ""
-    if named.project and not (selector.persistent_volume_claims or selector.servers):
-        found = select(named.project.volumes, pattern_of(selector), pattern_of(selector.exclude)).volumes
+    if lookup.project and not (selector.persistent_volume_claims or selector.servers):
+        found = select(lookup.project.volumes, pattern_of(selector), pattern_of(selector.exclude)).volumes
         volumes = format_names([each.name or each.id for each in found]) or "none matches now"
     cloud = spec.template.spec.cloud_credentials_ref
     print_labeled([
         ("Policy:", body["metadata"]["name"]),
         kube_context.plan_line(),
-        ("Cloud:", named.project.whereabouts if named.project else f"{cloud.cloud_name} in Secret {cloud.secret_name}"),
+        ("Cloud:", lookup.project.whereabouts if lookup.project else f"{cloud.cloud_name} in Secret {cloud.secret_name}"),
         ("Bank:", spec.template.spec.bank_ref.name),
         ("Selects:", selection_in_words(spec)),
         ("Volumes:", volumes),
@@ -283,7 +283,7 @@ def spec_changes(before: Raw, after: Raw) -> Iterator[tuple[str, str]]:
 
 
 def _store(backend: InCluster, old: Raw | None, body: Raw, arguments: argparse.Namespace) -> Raw | None:
-    """Returns None if the user does not agree. It asks whenever existing backups could be deleted."""
+    """Create or change the policy, asking first if backups could be deleted. Return None if the user declines."""
     cluster, name = backend.cluster, body["metadata"]["name"]
     if old is None:
         has_backups = "retention" in body["spec"] and any(cluster.all(VOLUME_BACKUP, f"{POLICY_LABEL}={name}"))
@@ -293,7 +293,7 @@ def _store(backend: InCluster, old: Raw | None, body: Raw, arguments: argparse.N
         return cluster.create(body) if is_agreed else None
     if body["spec"] == old["spec"]:
         return old
-    is_only_a_run = merged(body["spec"], {"trigger": None}) == merged(old["spec"], {"trigger": None})
-    if not is_only_a_run and not asked(f"Change {title(old)}?", arguments):
+    only_triggers_run = merged(body["spec"], {"trigger": None}) == merged(old["spec"], {"trigger": None})
+    if not only_triggers_run and not asked(f"Change {title(old)}?", arguments):
         return None
     return change_policy(cluster, old, body["spec"])

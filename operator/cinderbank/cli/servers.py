@@ -1,4 +1,4 @@
-"""What `--server` adds to `cinderbank backup` and `cinderbank restore`."""
+"""Implements `--server` for `cinderbank backup` and `cinderbank restore`."""
 
 from __future__ import annotations
 
@@ -33,15 +33,13 @@ BUILD_SECONDS = 1800.0
 
 
 def server_backups(names: Sequence[str], cloud: JobCloud) -> dict[str, Raw]:
-    """Returns source, server and set of a VolumeBackup for each volume of these servers. They form one set.
-
-    Raises SourceGone, InvalidSpec, and what Nova raises.
-    """
+    """Return the VolumeBackup fields `source`, `server` and `set` for each volume of these servers. All volumes form
+    one set. Raises SourceGone, InvalidSpec, and Nova's errors."""
     set_id = f"{run_label(datetime.now(UTC))}-{secrets.token_hex(4)}"
     with connected(cloud) as connection:
         nova = OpenStackNova(connection)
-        known = nova.servers()
-        servers = [nova.describe(_named(known, name), set_id) for name in names]
+        all_servers = nova.servers()
+        servers = [nova.describe(_named(all_servers, name), set_id) for name in names]
     for server in servers:
         if all(each.excluded for each in server.volumes):
             raise InvalidSpec(f"server {server.name!r} has no Cinder volume, and only those can be backed up")
@@ -50,9 +48,9 @@ def server_backups(names: Sequence[str], cloud: JobCloud) -> dict[str, Raw]:
     volumes = {each.volume_id: server for server in servers for each in server.volumes if not each.excluded}
     if len(volumes) > MOST_MEMBERS:
         raise InvalidSpec(f"--server: these are {len(volumes)} volumes, and a set has at most {MOST_MEMBERS}")
-    together = {"name": set_id, "size": len(volumes)}
+    backup_set = {"name": set_id, "size": len(volumes)}
     return {
-        f"{server.name} {number}": {"source": {"volumeID": volume_id}, "server": server.dump(), "set": together}
+        f"{server.name} {number}": {"source": {"volumeID": volume_id}, "server": server.dump(), "set": backup_set}
         for number, (volume_id, server) in enumerate(volumes.items(), 1)
     }
 
@@ -76,22 +74,22 @@ class ServerRestore(ServerPlanner):
         cloud: Callable[[], JobCloud],
         among: Sequence[Point] = (),
     ) -> None:
-        """Chooses and shows the sets. Raises SourceGone, InvalidSpec, also if a server could not be created."""
+        """Choose and print the sets, and check that --create-server can work. Raises SourceGone, InvalidSpec."""
         super().__init__(arguments, members, among, _show)
         self._cloud = cloud
         if arguments.create_server:
             with connected(cloud()) as connection:
-                for found in self._sets:
-                    ServerCreator(connection).resolve(self._new(found))
+                for server_set in self._sets:
+                    ServerCreator(connection).resolve(self._new(server_set))
 
     def finish(self, restores: Sequence[Raw]) -> int:
-        """Creates each server whose volumes are restored, or prints the command for it. Returns the exit code."""
+        """Create each server whose volumes are restored, or print the command that does. Return the exit code."""
         by_backup = {bank.backup_id: raw for raw in restores if (bank := VolumeRestore(raw).spec.source.bank)}
         code = OK
-        for found in self._sets:
-            own, server = [by_backup[each.backup_id] for each in found.members], self._new(found)
-            volume_ids = list(map(_volume_id, own))
-            if not all(map(is_ready, own)):
+        for server_set in self._sets:
+            members, server = [by_backup[each.backup_id] for each in server_set.members], self._new(server_set)
+            volume_ids = list(map(_volume_id, members))
+            if not all(map(is_ready, members)):
                 say(f"Once all its volumes are restored, this creates server {server.name}:")
                 code = FAILED
             elif not self._request.create_server:
@@ -106,21 +104,21 @@ class ServerRestore(ServerPlanner):
             say(f"  {server.command(volume_ids)}")
         return code
 
-    def _new(self, found: ServerSet) -> NewServer:
-        """FLAVOR and IMAGE stand for what is not known."""
-        given, old = self._request, found.server
-        networks = [name for name in given.network or [each.network for each in old.ports] if name]
+    def _new(self, server_set: ServerSet) -> NewServer:
+        """Return the original server's settings with the options applied. "FLAVOR" and "IMAGE" are placeholders."""
+        request, old = self._request, server_set.server
+        networks = [name for name in request.network or [each.network for each in old.ports] if name]
         return NewServer(
             name=old.name,
-            flavor=given.flavor or (old.flavor.name if old.flavor else "FLAVOR"),
-            image=given.image or old.image or ("" if found.has_boot_volume else "IMAGE"),
+            flavor=request.flavor or (old.flavor.name if old.flavor else "FLAVOR"),
+            image=request.image or old.image or ("" if server_set.has_boot_volume else "IMAGE"),
             networks=networks,
-            security_groups=[name for name in given.security_group or old.security_groups if name and networks],
-            key_name=(old.key_name or "") if given.key_name is None else given.key_name,
+            security_groups=[name for name in request.security_group or old.security_groups if name and networks],
+            key_name=(old.key_name or "") if request.key_name is None else request.key_name,
         )
 
     def _create(self, server: NewServer, volume_ids: Sequence[str]) -> bool:
-        """Returns True once the server is active."""
+        """Create the server and wait until Nova has built it. Return True if it is active."""
         try:
             with connected(self._cloud()) as connection:
                 creator = ServerCreator(connection)
@@ -139,7 +137,6 @@ class ServerRestore(ServerPlanner):
 
 
 def _volume_id(restore: Raw) -> str:
-    """A placeholder if the restore has not completed."""
     created = VolumeRestore(restore).status.created_volume_id
     return created if created and is_ready(restore) else f"VOLUME-OF-{title(restore)}"
 

@@ -89,10 +89,10 @@ def standby(arguments: argparse.Namespace) -> int:
     request, backend = request_of(StandbyRequest, arguments), InCluster(cluster_of(arguments), arguments)
     cluster, is_manifest = backend.cluster, arguments.output == "yaml"
 
-    def site() -> str:
+    def source_site() -> str:
         return request.site or only_other_site(backend.history(), BackupBank(cluster.bank(request.bank)).spec.site)
 
-    name = request.name or site()
+    name = request.name or source_site()
     old = None if is_manifest else cluster.get(VOLUME_STANDBY, name)
     if not (old or request.has_selection):
         raise InvalidSpec("name the volumes, or use --pvc, --all-pvcs or --all-volumes")
@@ -101,7 +101,7 @@ def standby(arguments: argparse.Namespace) -> int:
         if old
         else {
             "bankRef": {"name": backend.bank_name},
-            "site": site() if request.name else name,
+            "site": source_site() if request.name else name,
             "cloudCredentialsRef": backend.credentials,
         }
     )
@@ -129,7 +129,7 @@ def standby(arguments: argparse.Namespace) -> int:
 
 
 def _store(cluster: Cluster, old: Raw | None, body: Raw, arguments: argparse.Namespace) -> Raw | None:
-    """Returns None if the user does not agree."""
+    """Create the VolumeStandby, or change it after confirmation. Return None if the user declines."""
     if old is None:
         return cluster.create(body)
     before, after = (VolumeStandbySpec.read(each["spec"], "spec") for each in (old, body))

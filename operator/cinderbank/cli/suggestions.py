@@ -1,6 +1,6 @@
 """Completes the commands that a message suggests, so that they can be pasted into a shell.
 
-A message writes a command in backticks and without the options that say where it works. The CLI adds those of the
+A message writes a command in backticks and without the options for bank, cloud and cluster. The CLI adds those of the
 running command to everything that it prints.
 """
 
@@ -30,7 +30,7 @@ _SAME_AS = {
 
 
 def shell_line(words: Iterable[str]) -> str:
-    """Like `shlex.join`, but the result has no control character and no backtick: those are written as in $'\\x1b'."""
+    r"""Join the words like `shlex.join`, but escape control characters and backticks, as in $'\x1b'."""
     return " ".join(map(_quoted, words))
 
 
@@ -48,21 +48,21 @@ def _bytes_of(character: str) -> bytes:
 
 
 def aimed(advice: str, arguments: argparse.Namespace) -> str:
-    """Makes each suggested command work on the bank, cloud, namespace and cluster that `arguments` name. It adds only
-    options that the command has, and replaces none that the advice gives."""
+    """Return `advice` with the bank, cloud, namespace and cluster of `arguments` added to each suggested command. Add
+    only options that the command accepts, and replace none that it already has."""
 
-    def completed(found: re.Match[str]) -> str:
+    def add_flags(found: re.Match[str]) -> str:
         words = found[2].split()
         if "--help" in words or found[1] == "ceph":
             return found[0]
         wanted = _for_kubectl(words, arguments) if found[1] == "kubectl" else _for_cinderbank(words, arguments)
         present = {_canonical(word.lstrip("$'").partition("=")[0]) for word in words}
         flags = {_canonical(f"--{name}"): value for name, value in wanted.items()}
-        more = [f"{flag}={value}" for flag, value in flags.items() if value and flag not in present]
-        own, dashes, rest = found[0][:-1].partition(" -- ") if "exec" in words else (found[0][:-1], "", "")
-        return f"{own} {shell_line(more)}{dashes}{rest}`" if more else found[0]
+        extra = [f"{flag}={value}" for flag, value in flags.items() if value and flag not in present]
+        head, dashes, rest = found[0][:-1].partition(" -- ") if "exec" in words else (found[0][:-1], "", "")
+        return f"{head} {shell_line(extra)}{dashes}{rest}`" if extra else found[0]
 
-    return COMMAND.sub(completed, advice)
+    return COMMAND.sub(add_flags, advice)
 
 
 def _canonical(flag: str) -> str:
@@ -74,7 +74,7 @@ def _given(arguments: argparse.Namespace, names: Iterable[str]) -> dict[str, obj
 
 
 def _for_kubectl(words: list[str], arguments: argparse.Namespace) -> Mapping[str, object]:
-    return _given(arguments, OF_CLUSTER) if len(words) > 1 else {}  # a verb alone is only mentioned
+    return _given(arguments, OF_CLUSTER) if len(words) > 1 else {}  # a bare verb is not meant to be run
 
 
 def _for_cinderbank(words: list[str], arguments: argparse.Namespace) -> Mapping[str, object]:
@@ -92,8 +92,8 @@ def _for_cinderbank(words: list[str], arguments: argparse.Namespace) -> Mapping[
     if takes and "target" in vars(arguments):  # a copy has two banks, and the advice can be about either
         return {}
     if is_file and takes in ("BANK", "FILE"):
-        is_left_out = str(bank) == os.environ.get(FILE_VARIABLE) or redact(str(bank)) != str(bank)
-        wanted = {"bank": None if is_left_out else bank, **_given(arguments, _OF_CLOUD)}
+        omits_bank = str(bank) == os.environ.get(FILE_VARIABLE) or redact(str(bank)) != str(bank)
+        wanted = {"bank": None if omits_bank else bank, **_given(arguments, _OF_CLOUD)}
     else:
         wanted = {"bank": bank if takes in ("BANK", "NAME") and not is_file else None, **_given(arguments, OF_CLUSTER)}
     return {option: value for option, value in wanted.items() if option in offered}

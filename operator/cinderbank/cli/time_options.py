@@ -1,4 +1,4 @@
-"""The options --bucket-time and --as-of, and the type of options that are a time in a bank."""
+"""The options --bucket-time and --as-of, and the parsers for times on the command line."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ def moment(given: str) -> datetime:
 
 
 def read_as_of(given: str) -> datetime:
-    """Returns the end of that second: a snapshot time that is copied from a table must select its backup."""
+    """Parse --as-of and round up to the end of the second, so that a time copied from a table selects its backup."""
     return past_time(given, datetime.now(UTC)).replace(microsecond=999_999)
 
 

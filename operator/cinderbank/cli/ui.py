@@ -42,19 +42,19 @@ def ui(arguments: argparse.Namespace) -> int:
       cinderbank ui --port 8080 -n shop
     """
     page = Actions(cluster_of(arguments), everywhere=not arguments.namespace)
-    machine, downloads = Appliance(partial(open_volume, arguments)), Downloads()
-    files = FileBrowser(machine, downloads)
-    offered = page.view, page.refresh, page.prepare, page.plan, page.start, page.offer, page.propose, page.confirm
-    of_files = files.open_files, files.list_files, files.download, files.downloaded, files.close_files
-    actions = {each.__name__: each for each in (*offered, *of_files)}
+    appliance, downloads = Appliance(partial(open_volume, arguments)), Downloads()
+    files = FileBrowser(appliance, downloads)
+    handlers = page.view, page.refresh, page.prepare, page.plan, page.start, page.offer, page.propose, page.confirm
+    file_handlers = files.open_files, files.list_files, files.download, files.downloaded, files.close_files
+    actions = {each.__name__: each for each in (*handlers, *file_handlers)}
     for number in (signal.SIGTERM, signal.SIGHUP):
-        if signal.getsignal(number) is signal.SIG_DFL:  # nohup stays nohup
+        if signal.getsignal(number) is signal.SIG_DFL:  # a signal that is ignored, as under nohup, stays ignored
             signal.signal(number, signal.default_int_handler)
     with suppress(KeyboardInterrupt), Server(arguments.port, actions, _print_link, downloads) as server:
         say("Open this link in a browser. It works once; then a new one appears here. Ctrl-C ends the command.")
         threading.Thread(target=server.serve_forever, args=(0.1,), name="server", daemon=True).start()
         try:
-            machine.run()  # in this thread, so that a signal deletes its pin and its folder
+            appliance.run()  # in this thread, so that a signal deletes its pin and its folder
         finally:
             server.shutdown()
     return 0
@@ -62,13 +62,13 @@ def ui(arguments: argparse.Namespace) -> int:
 
 @contextmanager
 def open_volume(arguments: argparse.Namespace, source: Source) -> Iterator[Volume]:
-    """Opens a backup with the user's own rights. Raises as `open_bank`, `open_backup` and `opened`."""
+    """Open a backup for file-level restore with the user's own permissions. Raises CinderbankError."""
     require_program()
-    place = ClusterBank(source.bank, source.namespace, arguments.context, arguments.kubeconfig)
+    location = ClusterBank(source.bank, source.namespace, arguments.context, arguments.kubeconfig)
     title = f"bank {source.namespace}/{source.bank}"
     with ExitStack() as stack:
-        try:  # on its own, as the errors of the API server and of the store are of the same types
-            with bank_file_of(place):
+        try:  # read the Secrets separately, because the API server and the store raise the same error types
+            with bank_file_of(location):
                 pass
         except Forbidden as error:
             raise Forbidden(
@@ -76,7 +76,7 @@ def open_volume(arguments: argparse.Namespace, source: Source) -> Iterator[Volum
                 f" do not grant. {error.message}"
             ) from None
         try:
-            bank = stack.enter_context(open_bank(place, writes=True))
+            bank = stack.enter_context(open_bank(location, writes=True))
         except Unavailable as error:
             raise Unavailable(
                 f"The object store of {title} cannot be reached from the machine on which `cinderbank ui` runs."
@@ -86,5 +86,5 @@ def open_volume(arguments: argparse.Namespace, source: Source) -> Iterator[Volum
 
 
 def _print_link(link: str) -> None:
-    with suppress(BrokenPipeError):  # a script may read only the first one
+    with suppress(BrokenPipeError):  # a script may read only the first link
         print(link, flush=True)

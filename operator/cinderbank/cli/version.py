@@ -9,7 +9,7 @@ from cinderbank.cli.exit_codes import OK
 from cinderbank.config import installed_version
 
 
-# An alias may put the options of the cluster before every command.
+# A shell alias may put the cluster options before every command.
 @options(*(Option(*each.names, help=argparse.SUPPRESS) for each in CLUSTER))
 def version(arguments: argparse.Namespace) -> int:
     """Print the version.

@@ -19,36 +19,37 @@ _INSTEAD = {
     "describe": "describe", "show": "describe", "logs": "logs", "cancel": "cancel", "restore": "restore",
     "create": "",
 }  # fmt: skip
-"""What users of other tools write after `backup` or `schedule`, and our command for it."""
+"""Maps the verbs that users of other tools type after `backup` or `schedule` to the equivalent commands."""
 
 
 @dataclass(frozen=True, slots=True)
 class Named:
     project: Project | None
-    """None if the cloud cannot be asked from here."""
+    """None if the cloud cannot be queried from this machine."""
     volumes: dict[str, VolumeFacts]
     problems: dict[str, Problem]
 
 
 def resolved(backend: Backend, command: str, names: Sequence[str]) -> Named:
-    """Raises InvalidSpec if the first name is a verb and no volume, and what the cloud raises if only it can tell."""
+    """Look up volumes by name or ID. Raises InvalidSpec if the first name is a verb and not a volume. Cloud errors are
+    raised only without a cluster."""
     project = project_if_reachable(backend)
     found = {name: matching(project.volumes, name) for name in names} if project else {}
-    # Without the cloud it is a guess, and many volumes are called logs.
+    # Without the cloud this is a guess, and many volumes are named "logs".
     is_verb = names and names[0] in _INSTEAD and (project or (len(names) > 1 and names[0] != "logs"))
     if is_verb and not found.get(names[0]):
-        instead = _INSTEAD[names[0]] or command
+        suggestion = _INSTEAD[names[0]] or command
         raise InvalidSpec(
             f"the command {command} takes volumes, and {names[0]!r} is not a known volume; did you mean"
-            f" `cinderbank {instead}`? If a volume has that name, specify its ID"
+            f" `cinderbank {suggestion}`? If a volume has that name, specify its ID"
         )
-    known = [each.name for each in project.volumes] if project else []
-    problems = {name: _problem(name, some, known) for name, some in found.items() if len(some) != 1}
-    return Named(project, {name: some[0] for name, some in found.items() if len(some) == 1}, problems)
+    all_names = [each.name for each in project.volumes] if project else []
+    problems = {name: _problem(name, hits, all_names) for name, hits in found.items() if len(hits) != 1}
+    return Named(project, {name: hits[0] for name, hits in found.items() if len(hits) == 1}, problems)
 
 
 def project_if_reachable(backend: Backend) -> Project | None:
-    """The operator may have rights and routes that the user has not."""
+    """Return the project's volumes. If the cloud fails, return None in a cluster: the operator may have access."""
     try:
         return backend.project()
     except CinderbankError as error:
@@ -64,11 +65,11 @@ def matching(volumes: Sequence[VolumeFacts], name: str) -> list[VolumeFacts]:
     return [each for each in volumes if each.name == name]
 
 
-def _problem(name: str, found: Sequence[VolumeFacts], known: Sequence[str]) -> Problem:
+def _problem(name: str, found: Sequence[VolumeFacts], all_names: Sequence[str]) -> Problem:
     if found:
         ids = (f"{it.id} ({origin})" if (origin := restored_text(it.metadata)) else it.id for it in found[:5])
         message = f"{len(found)} volumes have the name {name!r}: {', '.join(ids)}"
         return Problem("VolumeNameAmbiguous", message, "", "Specify the ID of the volume.")
-    alike = "".join(f" Did you mean {each!r}?" for each in difflib.get_close_matches(name[:255], known, 1))
-    action = f"Check the name, and that this is the project of the volume.{alike}"
+    hint = "".join(f" Did you mean {each!r}?" for each in difflib.get_close_matches(name[:255], all_names, 1))
+    action = f"Check the name, and that this is the project of the volume.{hint}"
     return Problem("VolumeNotFound", f"the project has no volume {name!r}", "", action)

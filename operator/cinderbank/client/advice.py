@@ -1,4 +1,4 @@
-"""Says what is wrong with an object, and what to do about it.
+"""Reports what is wrong with an object, and what to do about it.
 
 `reasons.py` decides what is wrong. The advice for a reason is its row in docs/reference/reasons.md, to which the file
 of that name in this folder links.
@@ -65,8 +65,8 @@ class Problem:
 
 
 def advice(reason: str, of: str = "") -> Advice | None:
-    """Returns None for a reason for which the page has no advice. `of` is a word such as restore or
-    drill, or "in a shell" for a run without Kubernetes: a few reasons have a separate row for it."""
+    """Return the advice for a reason, or None if there is none. `of` is a word such as restore or drill, or "in a
+    shell" for a run without Kubernetes: a few reasons have a separate row for it."""
     return _rows().get((reason, _LOCAL if of == "in a shell" else f"of a {of}")) or _rows().get((reason, ""))
 
 
@@ -88,12 +88,12 @@ def _link_as_text(link: re.Match[str]) -> str:
 
 
 def explained(reason: str, message: str, of: str = "") -> Problem:
-    known = advice(reason, of) or Advice("", "")
-    return Problem(reason, message, known.meaning, known.action, of_trouble(reason) is Verdict.WAITS)
+    row = advice(reason, of) or Advice("", "")
+    return Problem(reason, message, row.meaning, row.action, of_trouble(reason) is Verdict.WAITS)
 
 
 def problems(raw: Raw, now: datetime | None = None) -> list[Problem]:
-    """Returns why this object has failed, waits, or needs attention: each reason once, that of Ready first."""
+    """Return why this object has failed, waits, or needs attention: each reason once, that of Ready first."""
     subject = typed(raw)
     found: dict[str, Problem] = {}
     for verdict, reason, message in _reasons(subject, now or datetime.now(UTC)):
@@ -107,7 +107,7 @@ def problems(raw: Raw, now: datetime | None = None) -> list[Problem]:
 
 
 def remarks(policy: VolumeBackupPolicy) -> list[Problem]:
-    """Returns what a policy leaves undone although that is no problem, such as backups that no retention rule covers."""
+    """Return what a policy leaves undone although that is no problem, such as backups that no retention rule covers."""
     return [
         explained(each.reason, each.message, "policy")
         for each in policy.status.conditions or ()
@@ -123,12 +123,12 @@ def _in_a_shell(problem: Problem) -> Problem:
 
 
 def word_for(subject: Ours) -> str:
-    """What people call this object: the word for its kind, or drill."""
+    """Return the word for this object in messages, such as backup, restore or drill."""
     return "drill" if isinstance(subject, VolumeRestore) and subject.spec.drill else WORDS[subject.raw["kind"]]
 
 
 def _aimed_at(raw: Raw, command: re.Match[str]) -> str:
-    """Completes an `init` command, so that it changes the bank or the Secret of this object and no other."""
+    """Complete an `init` command, so that it changes the bank or the Secret of this object and no other."""
     subject = typed(raw)
     cloud = credentials_of(raw) if "--clouds-file" in command[0] else ""
     given = {"--bank": _bank_of(subject), "--credentials": cloud, "-n": subject.metadata.namespace}
@@ -147,7 +147,6 @@ def _bank_of(subject: Ours) -> str:
 
 
 def _reasons(subject: Ours, now: datetime) -> Iterator[tuple[Verdict, str, str]]:
-    """Yields each reason in the status, with its message."""
     ready = subject.condition("Ready")
     is_seen = isinstance(subject, RecoveryPoint) or subject.status.observed_generation or ready.observed_generation
     if not is_seen and now - (subject.metadata.creation_timestamp or now) > UNSEEN_LIMIT:
@@ -174,7 +173,7 @@ def _troubles(status: BackupBankStatus) -> Iterator[tuple[Verdict, str, str]]:
 
 
 def activity(raw: Raw) -> str:
-    """Says what the operator does with the object now, or how it has ended."""
+    """Describe what the operator is doing with the object, or how the object has ended."""
     subject = AnyKind(raw)
     phase = subject.status.phase
     return subject.condition("Ready").message or (PHASE_MESSAGES.get(phase, "") if phase else "")
@@ -185,16 +184,15 @@ def is_ready(raw: Raw) -> bool:
 
 
 def is_reserved(raw: Raw) -> bool:
-    """True for a restore whose volume is whole, and that only waits for somebody to create its claim."""
+    """Return True for a restore whose volume is complete, and that only waits for somebody to create its PVC."""
     found = typed(raw)
     if not isinstance(found, VolumeRestore) or found.status.outcome or found.spec.cancel or is_stalled(raw):
         return False
-    claim, swap = found.spec.target.persistent_volume_claim, found.status.swap
-    return bool(claim and swap and claim.mode is ClaimMode.RESERVE and swap.stage is SwapStage.RESERVED)
+    pvc, rollback = found.spec.target.persistent_volume_claim, found.status.swap
+    return bool(pvc and rollback and pvc.mode is ClaimMode.RESERVE and rollback.stage is SwapStage.RESERVED)
 
 
 def has_delivered(raw: Raw) -> bool:
-    """True if the operator has done all that it can do by itself, with success."""
     return is_ready(raw) or is_reserved(raw)
 
 
@@ -203,5 +201,5 @@ def is_stalled(raw: Raw) -> bool:
 
 
 def has_failed(raw: Raw) -> bool:
-    """True if the object has ended without a result, and never continues."""
+    """Return True if the object has ended without a result, and never continues."""
     return AnyKind(raw).status.phase in ("Failed", "Canceled")

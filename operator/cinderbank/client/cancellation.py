@@ -11,18 +11,18 @@ from cinderbank.kube.objects import VOLUME_BACKUP, Raw
 from cinderbank.restore.pvc_state import Decision
 
 _NO_WAY_FORWARD = ("ClaimHasOtherVolume", "ClaimIncompatible")
-"""With these, a cancel ends even a confirmed swap."""
+"""A rollback that is stalled for one of these reasons can be canceled even after it was confirmed."""
 
 
 class TooLate(Enum):
     ENDED = auto()
     """It has an outcome."""
     SWAPPING = auto()
-    """A Pod may have started on a new volume. Only an undo goes back."""
+    """The rollback is confirmed, so a Pod may have started on a new volume. Only an undo reverts it."""
 
 
 def too_late(raw: Raw) -> TooLate | None:
-    """Returns why this VolumeBackup or VolumeRestore cannot be canceled; None if it can."""
+    """Return why this VolumeBackup or VolumeRestore cannot be canceled; None if it can."""
     if raw["kind"] == VOLUME_BACKUP:
         return TooLate.ENDED if VolumeBackup(raw).status.outcome else None
     if VolumeRestore(raw).status.outcome:
@@ -32,8 +32,8 @@ def too_late(raw: Raw) -> TooLate | None:
 
 
 def cancel(cluster: Cluster, raw: Raw) -> TooLate | None:
-    """Asks the operator to cancel this very object, unless it is too late. Idempotent."""
-    if not (why := too_late(raw)):
+    """Set spec.cancel on the object with this UID and return None, or return why it is too late. Idempotent."""
+    if not (refusal := too_late(raw)):
         change = {"metadata": {"uid": raw["metadata"]["uid"]}, "spec": {"cancel": True}}
         cluster.api.merge_patch(cluster.path(raw), change)
-    return why
+    return refusal

@@ -23,11 +23,8 @@ MOST_CA_BYTES = 4 << 20
 
 
 def read_cloud(path: Path | None, name: str | None, warn: Callable[[str], None] = lambda _: None) -> JobCloud:
-    """Returns one cloud as a clouds.yaml that is complete by itself, with the content of its `cacert`.
-
-    Path and name default as in OpenStack's clients. A terminal is asked for a missing password. Raises InvalidSpec,
-    OSError.
-    """
+    """Return one cloud as a self-contained clouds.yaml, with the content of its `cacert`. Path and name default as in
+    OpenStack's clients. On a terminal, prompt for a missing password. Raises InvalidSpec, OSError."""
     try:
         return _read_cloud(path, name, warn)
     except InvalidSpec as error:
@@ -39,7 +36,7 @@ def _read_cloud(path: Path | None, name: str | None, warn: Callable[[str], None]
     found = find_cloud(path, name)
     if found.warning:
         warn(found.warning)
-    entry, where = dict(found.entry), str(found.path or VARIABLES)
+    entry, source = dict(found.entry), str(found.path or VARIABLES)
     auth, cacert = entry["auth"], entry.pop("cacert", None)
     is_by_password = "password" in entry.get("auth_type", "password") and auth.keys() & {"username", "user_id"}
     if is_by_password and not auth.keys() & {"password", "token", "application_credential_secret"}:
@@ -48,28 +45,28 @@ def _read_cloud(path: Path | None, name: str | None, warn: Callable[[str], None]
             if os.environ.get("OS_PASSWORD"):
                 notes.append("OS_PASSWORD is for the other cloud that OS_AUTH_URL names")
             raise InvalidSpec(
-                f"{where}: the password is missing{''.join(f' ({each})' for each in notes)}; set OS_PASSWORD, or"
+                f"{source}: the password is missing{''.join(f' ({each})' for each in notes)}; set OS_PASSWORD, or"
                 " auth.password in secure.yaml. A password that begins with # needs quotes"
             )
         entry["auth"] = auth | {"password": getpass(f"Password for cloud {found.name!r}: ")}
     content = yaml.safe_dump({"clouds": {found.name: entry}}).encode()
-    with _in_terms_of(where):
+    with _in_terms_of(source):
         auth_plugin(parse_cloud(content, found.name))
-    return JobCloud(found.name, content, _authorities(found, str(cacert or "")), where)
+    return JobCloud(found.name, content, _authorities(found, str(cacert or "")), source)
 
 
 def _authorities(cloud: UserCloud, cacert: str) -> bytes | None:
     if not cacert or cacert in SYSTEM_AUTHORITIES:
         return None
     path = Path(os.path.expanduser(cacert))
-    if cloud.path and (beside := cloud.path.parent / path).exists():
-        path = beside
+    if cloud.path and (sibling := cloud.path.parent / path).exists():
+        path = sibling
     return read_text(path, MOST_CA_BYTES).encode()
 
 
 @contextmanager
 def _in_terms_of(source: str) -> Iterator[None]:
-    """Begins errors with the source. For an openrc they name variables in place of the keys of a clouds.yaml."""
+    """Prefix errors with `source`. For an openrc, replace the keys of a clouds.yaml in them with variable names."""
     try:
         with naming(source):
             yield
@@ -83,7 +80,7 @@ def _in_terms_of(source: str) -> Iterator[None]:
 
 @contextmanager
 def connected(cloud: JobCloud) -> Iterator[Connection]:
-    """Logs in. Raises InvalidSpec, AuthRefused, Forbidden, Unavailable."""
+    """Log in to the cloud and yield the connection. Raises InvalidSpec, AuthRefused, Forbidden, Unavailable."""
     with secret_files({"cacert": cloud.authorities} if cloud.authorities else {}) as folder:
         with _in_terms_of(cloud.secret):
             entry = parse_cloud(cloud.clouds_yaml, cloud.name)

@@ -1,4 +1,4 @@
-"""One namespace of a cluster, with the rights of the user's kubeconfig: finds, creates and follows our objects."""
+"""One namespace of a cluster, with the permissions of the user's kubeconfig: finds, creates and polls our objects."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ NOT_INSTALLED = (
 )
 POLL_SECONDS = 1.0
 MOST_GETS = 50
-"""More objects of one kind are followed with a list."""
+"""Above this number, the objects of one kind are polled with one list request."""
 _NAME = re.compile("[a-z0-9][a-z0-9.-]*")
 
 WORDS = {each.kind: re.findall("[A-Z][a-z]+", each.kind)[-1].lower() for each in RESOURCES}
@@ -62,30 +62,30 @@ KINDS = {
 
 
 def kind_named(word: str) -> str:
-    """Raises InvalidSpec."""
+    """Return the kind for a word such as backup or vbk. Raises InvalidSpec."""
     if word.lower() not in KINDS:
         raise InvalidSpec(f"{word!r} is not a kind; the kinds are: {', '.join(WORDS.values())}")
     return KINDS[word.lower()]
 
 
 def kind_and_name(given: str) -> tuple[str | None, str]:
-    """Splits KIND/NAME. Anything else is a name, as that of a volume may contain a slash."""
+    """Split KIND/NAME. Anything else is a name, as that of a volume may contain a slash."""
     word, _, name = given.partition("/")
     return (KINDS[word.lower()], name) if name and word.lower() in KINDS else (None, given)
 
 
 def unserved(kind: str) -> tuple[type[Exception], ...]:
-    """The errors which only mean that the CRDs or the user's Role are older than this kind."""
+    """Return the errors which only mean that the CRDs or the user's Role are older than this kind."""
     return (Forbidden, SourceGone) if kind == VOLUME_STANDBY else ()
 
 
 def title(raw: Raw) -> str:
-    """Returns how commands name this object, such as backup/db-x7k2p."""
+    """Return how commands name this object, such as backup/db-x7k2p."""
     return f"{WORDS[raw['kind']]}/{raw['metadata']['name']}"
 
 
 def at(raw: Mapping[str, Any] | None, path: str) -> Any:
-    """Returns the value at a path such as spec.template.spec.containers, or None. It is for objects that are not ours,
+    """Return the value at a path such as spec.template.spec.containers, or None. It is for objects that are not ours,
     and for paths that are data. `api.view` reads our objects through their types."""
     found: Any = raw
     for name in path.split("."):
@@ -94,18 +94,18 @@ def at(raw: Mapping[str, Any] | None, path: str) -> Any:
 
 
 def condition(raw: Raw, name: str) -> Raw:
-    """Returns the condition of this type, or an empty dict."""
+    """Return the condition of this type, or an empty dict."""
     return dict(stored(AnyKind(raw).condition(name)))
 
 
 def is_over(raw: Raw) -> bool:
-    """True for a backup or a restore that has ended."""
+    """Return True for a backup or a restore that has ended."""
     found = typed(raw)
     return isinstance(found, Run) and found.status.completed_at is not None
 
 
 def new(kind: str, label: str, spec: Mapping[str, Any], volume_name: str = "") -> Raw:
-    """Returns an object to create. Its name is `label`, which may be any text, with a suffix from the API server."""
+    """Return an object to create. Its name is `label`, which may be any text, with a suffix from the API server."""
     name = re.sub("[^a-z0-9]+", "-", label.lower())[:50].strip("-") or WORDS[kind]
     metadata: Raw = {"generateName": f"{name}-"}
     if volume_name and at(spec, "source.volumeID"):
@@ -115,13 +115,13 @@ def new(kind: str, label: str, spec: Mapping[str, Any], volume_name: str = "") -
 
 @dataclass(frozen=True)
 class Cluster:
-    """Every method MAY raise what KubeApi raises."""
+    """Reads and creates our objects in one namespace. Every method may raise what KubeApi raises."""
 
     api: KubeApi
     namespace: str
 
     def all(self, kind: str, selector: str = "", *, everywhere: bool = False) -> Iterator[Raw]:
-        """Yields the objects of one of our kinds. Raises InvalidSpec if the cluster does not know the kind."""
+        """Yield the objects of one of our kinds. Raises InvalidSpec if the cluster does not know the kind."""
         try:
             path = collection_path(kind, None if everywhere else self.namespace)
             yield from map(_lean, self.api.list_all(path, selector))
@@ -130,7 +130,7 @@ class Cluster:
             raise
 
     def all_if_served(self, kind: str, selector: str = "", *, everywhere: bool = False) -> Iterator[Raw]:
-        """As `all`, for a command that lists every kind."""
+        """Yield the objects of a kind, or none if the CRDs or the user's Role are older than the kind."""
         with suppress(*unserved(kind)):
             yield from self.all(kind, selector, everywhere=everywhere)
 
@@ -143,14 +143,14 @@ class Cluster:
         return found and _lean(found)
 
     def create(self, body: Raw) -> Raw:
-        """Raises InvalidSpec also for an unknown field, which the API server would otherwise drop silently."""
+        """Create an object. Raises InvalidSpec also for an unknown field, which would otherwise be dropped silently."""
         return _lean(self.api.create(f"{collection_path(body['kind'], self.namespace)}?fieldValidation=Strict", body))
 
     def path(self, raw: Raw) -> str:
         return object_path(raw["kind"], raw["metadata"]["namespace"], raw["metadata"]["name"])
 
     def find(self, given: str) -> Raw:
-        """Returns the object KIND/NAME, or the only object with this NAME. Raises SourceGone, InvalidSpec."""
+        """Return the object KIND/NAME, or the only object with this NAME. Raises SourceGone, InvalidSpec."""
         kind, name = kind_and_name(given)
         found: list[Raw] = []
         for each in [kind] if kind else WORDS:
@@ -164,20 +164,18 @@ class Cluster:
         return found[0]
 
     def bank(self, name: str | None = None) -> Raw:
-        """Returns the BackupBank with this name. Without a name: the only one, or `main`. One with spec.at is the only one
-        only if there is no other, so that a look at the past changes no default. Raises InvalidSpec."""
+        """Return the BackupBank with this name; by default the only one, or `main`. A bank with spec.at counts only if
+        there is no other, so that a point-in-time view changes no default. Raises InvalidSpec."""
         banks = {raw["metadata"]["name"]: raw for raw in self.all(BACKUP_BANK)}
         usual = [each for each, raw in banks.items() if BackupBank(raw).spec.at is None] or list(banks)
         name = name or (usual[0] if len(usual) == 1 else "main")
         if name not in banks:
-            way_out = f"choose one with --bank: {', '.join(banks)}" if banks else "create it with `cinderbank init`"
-            raise InvalidSpec(
-                f"namespace {self.namespace} has no BackupBank {name!r}; {way_out}", reason="BankNotFound"
-            )
+            hint = f"choose one with --bank: {', '.join(banks)}" if banks else "create it with `cinderbank init`"
+            raise InvalidSpec(f"namespace {self.namespace} has no BackupBank {name!r}; {hint}", reason="BankNotFound")
         return banks[name]
 
     def require_writable(self, backup_specs: Iterable[Raw]) -> None:
-        """Raises InvalidSpec (BankReadOnly, BankNotWritable) if one of these specs asks for a new backup in a bank that
+        """Raise InvalidSpec (BankReadOnly, BankNotWritable) if one of these specs requests a new backup in a bank that
         cannot be written. A BackupBank that is missing, or that the user may not read, is left to the operator."""
         specs = (view(VolumeBackupSpec, each) for each in backup_specs)
         for name in sorted({each.bank_ref.name for each in specs if each.bank_ref.name and not each.backup_id}):
@@ -194,10 +192,10 @@ class Cluster:
                     raise InvalidSpec(f"bank/{name} accepts no backups: {ready.message}", reason=ready.reason)
 
     def credentials(self, bank: Raw) -> dict[str, str]:
-        """Returns the default cloudCredentialsRef: the one that `init` has noted on the bank, else the one that the
+        """Return the default cloudCredentialsRef: the one that `init` has noted on the bank, else the one that the
         objects of the namespace use, else that of the samples. Raises InvalidSpec if the objects use several."""
-        if noted := BackupBank(bank).metadata.annotations.get(CLOUD_ANNOTATION):
-            return credentials_named(noted)
+        if annotation := BackupBank(bank).metadata.annotations.get(CLOUD_ANNOTATION):
+            return credentials_named(annotation)
         for kind in (VOLUME_BACKUP_POLICY, VOLUME_BACKUP, VOLUME_RESTORE):
             used = sorted(set(map(credentials_of, self.all(kind))))
             if len(used) > 1:
@@ -213,7 +211,7 @@ class Cluster:
         return found and {key: base64.b64decode(value) for key, value in (found.get("data") or {}).items()}
 
     def cloud(self, credentials: Mapping[str, str]) -> JobCloud:
-        """Reads the Secret of a cloudCredentialsRef. Raises InvalidSpec."""
+        """Read the Secret of a cloudCredentialsRef. Raises InvalidSpec."""
         where = f"Secret {self.namespace}/{credentials['secretName']}"
         data = self.secret(credentials["secretName"]) or {}
         if "clouds.yaml" not in data:
@@ -221,9 +219,8 @@ class Cluster:
         return JobCloud(credentials["cloudName"], data["clouds.yaml"], data.get("cacert"), where)
 
     def follow(self, objects: Sequence[Raw]) -> Iterator[list[Raw]]:
-        """Yields the current state of these objects once a second, or less often if they are slow to read, without an
-        end. It continues through an outage of the API server. Raises SourceGone if an object is deleted before it has
-        ended."""
+        """Yield the current state of these objects forever, once a second or less often if they are slow to read.
+        Continue through an outage of the API server. Raises SourceGone if an object is deleted before it has ended."""
         current, pause = list(objects), POLL_SECONDS
         while True:
             yield current
@@ -237,20 +234,19 @@ class Cluster:
                 pause = max(POLL_SECONDS, min(time.monotonic() - began, POLL_SECONDS * 10))
 
     def _listed(self, objects: Sequence[Raw]) -> dict[str, Raw]:
-        """The present state, by uid, of those that are so many of one kind that a list is cheaper."""
+        """Return the current objects by UID, but only of kinds with so many objects that a list is cheaper."""
         uids, found = {raw["metadata"]["uid"] for raw in objects}, dict[str, Raw]()
         for kind, count in Counter(raw["kind"] for raw in objects).items():
             if count > MOST_GETS:
-                with suppress(Forbidden):  # the user may have the right to get them, but not to list them
+                with suppress(Forbidden):  # the user may be allowed to get them, but not to list them
                     found |= {raw["metadata"]["uid"]: raw for raw in self.all(kind) if raw["metadata"]["uid"] in uids}
         return found
 
     def pause(self) -> None:
-        """Waits before the next look at an object."""
         time.sleep(POLL_SECONDS)
 
     def again(self, raw: Raw) -> Raw:
-        """Returns the present state of this very object. Raises SourceGone."""
+        """Read the object again. Raises SourceGone if it was deleted, or replaced by one with another UID."""
         found = self.get(raw["kind"], raw["metadata"]["name"])
         if found is None or found["metadata"]["uid"] != raw["metadata"]["uid"]:
             raise SourceGone(f"{title(raw)} was deleted")
@@ -258,7 +254,7 @@ class Cluster:
 
 
 def _lean(raw: Raw) -> Raw:
-    """Removes managedFields, as kubectl does. They are half of an object."""
+    """Remove managedFields, as kubectl does. They are half of an object."""
     raw["metadata"].pop("managedFields", None)
     return raw
 
@@ -267,19 +263,19 @@ _CREDENTIALS = ("secretName", "cloudName", "nodesCloudName")
 
 
 def credentials_of(raw: Raw) -> str:
-    """Returns the cloudCredentialsRef of an object as text; empty if its kind has none."""
+    """Return the cloudCredentialsRef of an object as text; empty if its kind has none."""
     own, of_template = VolumeBackup(raw).spec, VolumeBackupPolicy(raw).spec.template.spec
     return credentials_text(stored(own.cloud_credentials_ref) or stored(of_template.cloud_credentials_ref))
 
 
 def credentials_text(reference: Mapping[str, str]) -> str:
-    """Converts a cloudCredentialsRef to SECRET[/CLOUD[/NODES]]. A slash within a name becomes %2F, as in a URL."""
+    """Convert a cloudCredentialsRef to SECRET[/CLOUD[/NODES]]. A slash within a name becomes %2F, as in a URL."""
     names = (reference.get(each, "").replace("%", "%25").replace("/", "%2F") for each in _CREDENTIALS)
     return "/".join(names).rstrip("/")
 
 
 def credentials_named(given: str) -> dict[str, str]:
-    """Converts SECRET[/CLOUD[/NODES]] to a cloudCredentialsRef."""
+    """Convert SECRET[/CLOUD[/NODES]] to a cloudCredentialsRef."""
     defaults = {"secretName": "openstack", "cloudName": "openstack"}
     names = map(unquote, given.split("/", 2))
     return defaults | {field: name for field, name in zip(_CREDENTIALS, names, strict=False) if name}

@@ -10,7 +10,7 @@ from cinderbank.kube.objects import Raw
 
 
 def with_name(body: Raw) -> Raw:
-    """Returns the object with a random name from its generateName, if it has one. That stays for the name of a repeat."""
+    """Return the object with a random name from its generateName, if any. That field stays, to name a retry."""
     metadata = dict(body["metadata"])
     if prefix := metadata.get("generateName"):
         metadata["name"] = prefix + secrets.token_hex(4)
@@ -18,7 +18,7 @@ def with_name(body: Raw) -> Raw:
 
 
 def create_once(cluster: Cluster, body: Raw) -> Raw:
-    """Creates an object whose name follows from its purpose, or returns the one that has this name already."""
+    """Create an object whose name follows from its purpose, or return the one that has this name already."""
     try:
         return cluster.create(body)
     except Conflict:

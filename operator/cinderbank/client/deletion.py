@@ -1,4 +1,4 @@
-"""Deletes one of our objects, and with a backup its data in the bank. Says first what that will do."""
+"""Deletes one of our objects, and with a backup its data in the bank. First describes what that will do."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ from cinderbank.restore.steps import OnDelete
 CONFLICTS = 5
 """A running backup changes its status all the time."""
 PATIENCE_SECONDS = 120.0
-"""For the operator to find a backup in the bank."""
+"""How long to wait for the operator to process a VolumeBackup, for example to find its backup in the bank."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,13 +44,13 @@ class Deletion:
     raw: Raw
     """The object. A RecoveryPoint only if its backup has no VolumeBackup."""
     effect: str
-    """For the user: what goes, and what stays."""
+    """A message for the user about what is deleted and what stays."""
     erases: bool = False
-    """True if a backup or a restored volume goes, too."""
+    """True if data is deleted too: a backup, a restored volume or standby volumes."""
 
 
 def deletion_of(cluster: Cluster, raw: Raw, *, keeps_data: bool = False) -> Deletion:
-    """Changes nothing. Raises InvalidSpec if the object must not be deleted like this."""
+    """Describe what deleting this object would do, and change nothing. Raises InvalidSpec if it is not allowed."""
     match typed(raw):
         case RecoveryPoint() as point:
             return _of_point(cluster, point, keeps_data=keeps_data)
@@ -97,8 +97,8 @@ def _of_backup(cluster: Cluster, backup: VolumeBackup, *, keeps_data: bool) -> D
 def _of_point(cluster: Cluster, point: RecoveryPoint, *, keeps_data: bool) -> Deletion:
     raw, spec = dict(point.raw), point.spec
     for backup in map(VolumeBackup, cluster.all(VOLUME_BACKUP)):
-        made = backup.spec.bank_ref.name, backup.status.site, backup.status.backup_id
-        if made == (spec.bank_ref.name, spec.site, spec.backup_id):
+        key = backup.spec.bank_ref.name, backup.status.site, backup.status.backup_id
+        if key == (spec.bank_ref.name, spec.site, spec.backup_id):
             return _of_backup(cluster, backup, keeps_data=keeps_data)
     if keeps_data:
         raise InvalidSpec(
@@ -107,15 +107,15 @@ def _of_point(cluster: Cluster, point: RecoveryPoint, *, keeps_data: bool) -> De
     bank = BackupBank(cluster.bank(spec.bank_ref.name))
     _refuse_past(bank.metadata.name, bank.spec)
     if bank.spec.site != spec.site or is_read_only(bank.spec):
-        why = "is read-only" if bank.spec.site == spec.site else f"belongs to site {bank.spec.site}"
+        reason = "is read-only" if bank.spec.site == spec.site else f"belongs to site {bank.spec.site}"
         raise InvalidSpec(
-            f"only site {spec.site} can delete backup {spec.backup_id}, and bank/{bank.metadata.name} {why}. Delete it"
+            f"only site {spec.site} can delete backup {spec.backup_id}, and bank/{bank.metadata.name} {reason}. Delete it"
             f" there, or with `cinderbank bank delete {spec.backup_id} --bank FILE` and `site: {spec.site}` in that file",
             reason="BankReadOnly",
         )
-    maker = namespace_of(point)
-    foreign = f" It was made in namespace {maker}, and stays while that namespace exists." * (
-        maker not in ("", cluster.namespace)
+    creator = namespace_of(point)
+    foreign = f" It was made in namespace {creator}, and stays while that namespace exists." * (
+        creator not in ("", cluster.namespace)
     )
     until, now = point.status.locked_until, datetime.now(UTC)
     effect = _erased(spec.backup_id, point.status.volume_name or spec.volume_id, until, now)
@@ -124,34 +124,34 @@ def _of_point(cluster: Cluster, point: RecoveryPoint, *, keeps_data: bool) -> De
 
 
 def _erased(backup_id: str, volume: str, locked_until: datetime | None, now: datetime) -> str:
-    for_ever = "" if is_locked(locked_until, now) else " permanently"
-    return f"Backup {backup_id} of volume {volume!r} is deleted from the bank{for_ever}."
+    permanently = "" if is_locked(locked_until, now) else " permanently"
+    return f"Backup {backup_id} of volume {volume!r} is deleted from the bank{permanently}."
 
 
 def _spec_of(cluster: Cluster, bank: str) -> BackupBankSpec:
-    """Without fields if the BackupBank is missing, or may not be read."""
+    """Return the spec of a BackupBank, or an empty one if the object is missing or may not be read."""
     raw = None
     with suppress(Forbidden):
         raw = cluster.get(BACKUP_BANK, bank)
     return BackupBank(raw).spec
 
 
-def _refuse_past(name: str, bank: BackupBankSpec, way_out: str = "") -> None:
+def _refuse_past(name: str, bank: BackupBankSpec, hint: str = "") -> None:
     if bank.at is not None:
         raise InvalidSpec(
             f"bank/{name} is read-only: it is a point-in-time view of the bucket at {shown_time(bank.at)}. Delete the"
-            f" backup through a BackupBank without spec.at{way_out}",
+            f" backup through a BackupBank without spec.at{hint}",
             reason="BankReadOnly",
         )
 
 
 def namespace_of(point: RecoveryPoint) -> str:
-    """The namespace that has made the backup, or else that of its claim. Empty if it tells neither."""
+    """Return the namespace that created the backup, or else that of its PVC, or "" if neither is recorded."""
     return (point.status.tags.get(OBJECT_TAG) or point.status.claim or "").partition("/")[0]
 
 
 def _of_copy(cluster: Cluster, bank: BackupBankSpec, backup_id: str, now: datetime) -> str:
-    """What happens to the copy of spec.copyTo. Only its RecoveryPoint knows its lock."""
+    """Describe what happens to the backup's copy in the bank of spec.copyTo. Only its RecoveryPoint shows its lock."""
     if bank.copy_to is None:
         return ""
     name, until = bank.copy_to.name, None
@@ -165,10 +165,10 @@ def _of_copy(cluster: Cluster, bank: BackupBankSpec, backup_id: str, now: dateti
 
 def _of_restore(restore: VolumeRestore, *, keeps_data: bool) -> Deletion:
     raw, status = dict(restore.raw), restore.status
-    swap = ClaimRestore(raw)
+    pvc_restore = ClaimRestore(raw)
     if not status.outcome:
         return Deletion(
-            raw, "Its rollback is completed first." if swap.is_committed else "It is canceled and cleaned up."
+            raw, "Its rollback is completed first." if pvc_restore.is_committed else "It is canceled and cleaned up."
         )
     if has_failed(raw) or restore.spec.drill or restore.spec.dry_run:
         return Deletion(raw, "No volume changes.")
@@ -178,18 +178,18 @@ def _of_restore(restore: VolumeRestore, *, keeps_data: bool) -> Deletion:
         )
     if restore.spec.on_delete is OnDelete.DELETE and not keeps_data and not restore.spec.source.undo_ref:
         return Deletion(raw, f"Volume {status.created_volume_id} is deleted, as spec.onDelete specifies.", erases=True)
-    undo = " `rollback --undo` will no longer be possible." * swap.is_swap
+    undo = " `rollback --undo` will no longer be possible." * pvc_restore.is_swap
     return Deletion(raw, f"The restored volume stays.{undo}")
 
 
 def begin(cluster: Cluster, deletion: Deletion) -> Raw:
-    """Requests the deletion. Returns the object that disappears when all is done. Raises SourceGone if it is gone
-    already, and Unavailable if the operator does not answer."""
+    """Request the deletion, and return the object that disappears when all is done. Raises SourceGone if it is gone
+    already, and Unavailable if the operator does not respond."""
     found = typed(deletion.raw)
     raw = _stand_in(cluster, found) if isinstance(found, RecoveryPoint) else cluster.again(deletion.raw)
     match typed(raw):
         case VolumeBackup() as backup if deletion.erases:
-            if backup.status.ignores_delete:  # it ends only when the operator has seen Retain
+            if backup.status.ignores_delete:  # cleared only when the operator has seen Retain
                 raw = _changed(cluster, raw, deletionPolicy="Retain")
                 raw = _awaited(cluster, raw, lambda it: not it.status.ignores_delete)
             raw = _changed(cluster, raw, deletionPolicy="Delete")
@@ -204,7 +204,7 @@ def begin(cluster: Cluster, deletion: Deletion) -> Raw:
 
 
 class PendingDeletion:
-    """Begins a deletion, and follows it to its end. Raises what `begin` raises."""
+    """Begins a deletion, and follows it to its end. Raises what `begin_deletion` raises."""
 
     def __init__(self, cluster: Cluster, deletion: Deletion) -> None:
         self._cluster = cluster
@@ -212,8 +212,8 @@ class PendingDeletion:
         self.raw = begin(cluster, deletion)
 
     def is_over(self, on_refused: Callable[[Deletion, str], None]) -> bool:
-        """Reads the object again. If the operator refuses to delete its backup because that has another owner, the
-        object is deleted without it, and `on_refused` gets the reason."""
+        """Poll the object, and return True once the deletion has ended. If the operator refuses to delete a backup that
+        has another owner, delete only the object, and pass the reason to `on_refused`."""
         try:
             self.raw = self._cluster.again(self.raw)
         except Unavailable:
@@ -230,7 +230,7 @@ class PendingDeletion:
         return True
 
     def finish(self) -> None:
-        """Removes a deleted backup from the catalog. A caller that does not wait for `is_over` calls this itself."""
+        """Remove a deleted backup from the catalog. A caller that does not wait for `is_over` calls this itself."""
         if self.deletion.erases and self.raw["kind"] == VOLUME_BACKUP:
             forget_points(self._cluster, VolumeBackup(self.raw))
 
@@ -244,22 +244,22 @@ def _changed(cluster: Cluster, raw: Raw, **spec: str) -> Raw:
 
 
 def _stand_in(cluster: Cluster, point: RecoveryPoint) -> Raw:
-    """Creates a VolumeBackup that stands for the backup, as only that can ask the operator to delete it."""
+    """Create a VolumeBackup that adopts the backup, since the operator deletes a backup only through one."""
     spec = point.spec
-    asked = {
+    backup_spec = {
         "source": {"volumeID": spec.volume_id},
         "backupID": spec.backup_id,
         "bankRef": {"name": spec.bank_ref.name},
         "cloudCredentialsRef": cluster.credentials(cluster.bank(spec.bank_ref.name)),
     }
-    # With a random name, a repeat after a lost answer would leave a second one.
-    named = {"metadata": {"name": f"delete-{spec.backup_id.lower()}-{digest(asked)}"}}
-    made = create_once(cluster, new(VOLUME_BACKUP, "", asked) | named)
+    # With a random name, a retry after a lost response would create a second object.
+    named = {"metadata": {"name": f"delete-{spec.backup_id.lower()}-{digest(backup_spec)}"}}
+    created = create_once(cluster, new(VOLUME_BACKUP, "", backup_spec) | named)
     try:
         # The catalog may be behind. If the backup is gone already, there is only this object to delete.
-        return _awaited(cluster, made, lambda it: bool(it.status.adopted) or _has_found_nothing(it))
+        return _awaited(cluster, created, lambda it: bool(it.status.adopted) or _has_found_nothing(it))
     except BaseException:
-        cluster.api.delete(cluster.path(made), made["metadata"]["uid"])
+        cluster.api.delete(cluster.path(created), created["metadata"]["uid"])
         raise
 
 
@@ -268,7 +268,7 @@ def _has_found_nothing(backup: VolumeBackup) -> bool:
 
 
 def forget_points(cluster: Cluster, deleted: VolumeBackup) -> None:
-    """Deletes the RecoveryPoints of a backup that has been deleted, which would stay until the next sync."""
+    """Delete the RecoveryPoints of a backup that has been deleted, which would stay until the next sync."""
     if backup_id := deleted.status.backup_id or deleted.spec.backup_id:
         with suppress(Forbidden, Conflict, Unavailable):
             labels = f"{BANK_LABEL}={deleted.spec.bank_ref.name},{BACKUP_ID_LABEL}={backup_id}"
@@ -276,13 +276,13 @@ def forget_points(cluster: Cluster, deleted: VolumeBackup) -> None:
                 cluster.api.delete(cluster.path(raw), raw["metadata"]["uid"])
 
 
-def _awaited(cluster: Cluster, raw: Raw, is_there: Callable[[VolumeBackup], bool]) -> Raw:
+def _awaited(cluster: Cluster, raw: Raw, is_reached: Callable[[VolumeBackup], bool]) -> Raw:
     deadline = time.monotonic() + PATIENCE_SECONDS
-    while not is_there(VolumeBackup(raw := cluster.again(raw))):
+    while not is_reached(VolumeBackup(raw := cluster.again(raw))):
         if problem := next((each for each in problems(raw) if not each.passes and has_failed(raw)), None):
             raise InvalidSpec(problem.message, reason=problem.reason)
         if time.monotonic() > deadline:
-            why = "".join(f" ({each.reason}: {each.message})" for each in problems(raw)[:1])
-            raise Unavailable(f"the operator has not processed {title(raw)}{why}; the backup was not deleted")
+            reason = "".join(f" ({each.reason}: {each.message})" for each in problems(raw)[:1])
+            raise Unavailable(f"the operator has not processed {title(raw)}{reason}; the backup was not deleted")
         cluster.pause()
     return raw

@@ -42,6 +42,6 @@ def reworded(text: str) -> str:
 
 
 def without_cluster(advice: str) -> str:
-    """Also drops the sentences that still need a cluster."""
+    """Reword advice for a run without Kubernetes, and drop the sentences that still need a cluster."""
     sentences = re.split(r"(?<=\.) (?=[A-Z`])", reworded(advice))
     return " ".join(each for each in sentences if not _NEEDS_CLUSTER.search(each))

@@ -1,4 +1,4 @@
-"""Says until when a backup is locked, and what that means for its deletion. Pure functions."""
+"""Describes until when a backup is locked, and what that means for its deletion. Pure functions."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from cinderbank.api.backup_bank import BackupBankSpec
 
 
 def shown_time(moment: datetime) -> str:
-    """`moment` is in UTC, as a view returns it."""
+    """Format a time that is already in UTC, as the times of an object's view are."""
     return f"{moment:%Y-%m-%d %H:%M:%S}Z"
 
 
@@ -17,21 +17,21 @@ def is_locked(until: datetime | None, now: datetime) -> bool:
 
 
 def shown_lock(until: datetime | None, now: datetime) -> str:
-    """Empty for a backup that never had a lock. One that has ended says so."""
+    """Return the end of a backup's lock, prefixed with "ended" if it is past, or "" if it never had a lock."""
     if until is None:
         return ""
     return shown_time(until) if is_locked(until, now) else f"ended {shown_time(until)}"
 
 
 def shown_setting(spec: BackupBankSpec) -> str:
-    """The lock that new backups of a bank get; empty for none. With `at` there are no new backups."""
+    """Describe the lock that new backups of a bank get, or return "". With `at` there are no new backups."""
     if spec.lock is None or spec.at is not None:
         return ""
     return f"{spec.lock.mode}, {spec.lock.days} day{'s' * (spec.lock.days != 1)}"
 
 
 def after_deletion(whose: str, until: datetime | None, now: datetime) -> str:
-    """What is left of a backup or a copy that is deleted, as sentences behind others; empty if nothing is."""
+    """Return sentences to append, on the locked data that outlasts a deletion, or "". `whose` is their subject."""
     if until is None or not is_locked(until, now):
         return ""
     return (

@@ -7,7 +7,7 @@
 | by `bank import` on this host | always |
 | by `bank import` on another host | never: most hosts import only now and then, so silence proves nothing |
 | by an operator | with --adopt, once no other cluster is active and no other namespace of this one owns it |
-| by a release that recorded no maker | while neither an operator nor another project is active |
+| by a release that recorded no owner | while neither an operator nor another project is active |
 """
 
 from __future__ import annotations
@@ -28,20 +28,20 @@ SILENT_AFTER = timedelta(days=8)
 
 @dataclass(frozen=True, slots=True)
 class Pruner:
-    """What is known about whoever runs the command."""
+    """The caller of `bank prune`, and the other writers of its site."""
 
     now: datetime
     adopts: bool = False
     project: str = ""
     """Empty without cloud credentials."""
     volumes: Collection[str] | None = None
-    """Those of the project; None if they are not known."""
+    """The IDs of the project's volumes, or None if they are not known."""
     other_operator: str = ""
-    """Says which cluster is active under the site's name."""
+    """A phrase that names the cluster that is active under the site's name, or ""."""
     other_cluster: str = ""
     """The same, without the cluster of the BackupBank through which the bank is opened."""
     other_namespaces: Collection[str] = ()
-    """Those that have made backups and still exist in the cluster of the BackupBank."""
+    """The other namespaces that have made backups and still exist in the cluster of the BackupBank."""
     importer: str = ""
     """The owner of the imports that may be pruned."""
 
@@ -57,8 +57,8 @@ def recent_without_maker(backups: Iterable[BackupRow], now: datetime) -> list[Ba
 
 
 def refusals(backups: Sequence[BackupRow], pruner: Pruner) -> dict[str, str]:
-    """`backups` are all of one site. Returns, by id, why a backup must stay: the end of a sentence that begins with
-    "N backups". Raises InvalidSpec if it is not clear which of several projects is meant."""
+    """Return, by backup ID, why a backup must not be pruned, as the end of a sentence that begins with "N backups".
+    `backups` are all of one site. Raises InvalidSpec if it is not clear which of several projects is meant."""
     projects = projects_of(backups)
     if not pruner.project and (len(projects) > 1 or _has_older_writer(backups, pruner.now)):
         raise InvalidSpec(
@@ -70,39 +70,39 @@ def refusals(backups: Sequence[BackupRow], pruner: Pruner) -> dict[str, str]:
     other_writer = pruner.other_operator or _other_project(backups, active, pruner)
 
     def refusal(backup: BackupRow) -> str:
-        maker = maker_of(backup.point.tags)
+        owner = maker_of(backup.point.tags)
         if (importer := backup.point.tags.get(IMPORTER_TAG)) is not None:
             other = f"were imported by another owner; to prune them, use --imported-by {importer[:64]}"
             return "" if importer == pruner.importer else other
         if is_of_an_operator(backup):
-            return _of_operator(maker.namespace, pruner)
-        if not maker.project:
+            return _of_operator(owner.namespace, pruner)
+        if not owner.project:
             return other_writer and f"do not record their owner, and stay because {other_writer}"
-        if maker.project in active:
-            return f"belong to project {maker.project}, which has made a backup within {SILENT_AFTER.days} days"
-        if maker.project != own and not pruner.adopts:
-            return f"belong to project {maker.project}; if this project replaces it, --adopt includes them"
+        if owner.project in active:
+            return f"belong to project {owner.project}, which has made a backup within {SILENT_AFTER.days} days"
+        if owner.project != own and not pruner.adopts:
+            return f"belong to project {owner.project}; if this project replaces it, --adopt includes them"
         return ""
 
-    # One that cannot be read is never deleted, but it keeps the older backups of its volume.
+    # An unreadable backup is never deleted, but it keeps the older backups of its volume.
     found = ((each.point.key.backup_id, refusal(each)) for each in backups if not each.point.unreadable)
-    return {backup_id: why for backup_id, why in found if why}
+    return {backup_id: reason for backup_id, reason in found if reason}
 
 
 def _has_older_writer(backups: Sequence[BackupRow], now: datetime) -> bool:
-    """True if somebody has made a backup without a maker after a project had begun to record itself."""
+    """Return True if a recent backup records no owner although an earlier one records its project."""
     first = min((each.point.key.backup_id for each in backups if maker_of(each.point.tags).project), default=None)
     return first is not None and any(each.point.key.backup_id > first for each in recent_without_maker(backups, now))
 
 
 def _of_operator(namespace: str, pruner: Pruner) -> str:
-    left = "belong to an operator and are left to its retention"
+    text = "belong to an operator and are left to its retention"
     if not pruner.adopts:
-        return f"{left}; once that operator is gone, --adopt includes them, even those that it held"
+        return f"{text}; once that operator is gone, --adopt includes them, even those that it held"
     if namespace in pruner.other_namespaces:
-        return f"{left}, because their namespace {namespace} still exists, or you lack permission to check that"
+        return f"{text}, because their namespace {namespace} still exists, or you lack permission to check that"
     active = pruner.other_cluster if namespace else pruner.other_operator
-    return active and f"{left}, because {active}"
+    return active and f"{text}, because {active}"
 
 
 def _other_project(backups: Sequence[BackupRow], active: Collection[str], pruner: Pruner) -> str:

@@ -19,19 +19,19 @@ from cinderbank.policy.volume_selection import Child, ChildState
 def verdicts_on(
     backups: Sequence[BackupRow], retention: Retention, zone: ZoneInfo, now: datetime
 ) -> tuple[Verdict, ...]:
-    """The backups are of one site, and the name of a verdict's child is the id of its backup. One that is damaged or
-    cannot be read never counts as good, and is never deleted."""
+    """Decide which backups of one site the retention rules keep. The name of a verdict's child is the backup ID. A
+    damaged or unreadable backup never counts as good, and is never deleted."""
     begun: dict[str, datetime] = {}
     for each in sorted(backups, key=lambda it: it.point.at):
         begun.setdefault(_run_of(each), each.point.at)
     children = [_child(each, begun[_run_of(each)], now) for each in backups]
-    lines = {each.volume_id: each.volume_id for each in children}
+    lineages = {each.volume_id: each.volume_id for each in children}
     rules = replace(retention, now=now)
-    return judge(rules, children, zone, needed=needed_together(rules, children, zone, lines))
+    return judge(rules, children, zone, needed=needed_together(rules, children, zone, lineages))
 
 
 def default_limit(backups: Sequence[BackupRow], last_deleted_at: datetime | None) -> int:
-    """Returns how many backups one call may delete: enough to keep up with any schedule, but not a whole history after
+    """Return how many backups one call may delete: enough to keep up with any schedule, but not a whole history after
     a typing error in the rules. Backups count as new since the site's last deletion, but for 1 to 8 days before the newest."""
     times = [begun_at(each.point.key.backup_id) for each in backups]
     if not times:
@@ -43,7 +43,7 @@ def default_limit(backups: Sequence[BackupRow], last_deleted_at: datetime | None
 
 
 def is_of_an_operator(backup: BackupRow) -> bool:
-    """Its VolumeBackup may have a hold, of which the bank does not know."""
+    """Return True if an operator made the backup. Its VolumeBackup may have a hold, which the bank does not record."""
     point = backup.point
     return lineage.OBJECT_TAG in point.tags or "/" in (lineage.run_of({}, point.backup_name) or "")
 

@@ -18,7 +18,7 @@ class Verdict(IntEnum):
 
 
 BAD_IF_TRUE = frozenset({"Stalled", "SiteShared", "RolledBack"})
-"""Types of conditions. All others should be True, except Reconciling, which only repeats Ready."""
+"""The condition types that should be False. All others should be True, except Reconciling, which repeats Ready."""
 
 ORDINARY = frozenset({
     *(each.value for each in Phase if each is not Phase.FAILED),
@@ -29,7 +29,7 @@ ORDINARY = frozenset({
     "DeletesLimited", "DryRun", "NewestFailed", "NoBackupYet", "NoCheckYet",
     "AdoptedKept", "EarlierBackups", "NoDrillYet", "SearchingBank", "Suspended", "VolumesNotSelected",
 })  # fmt: skip
-"""Work in progress, or what the spec asks for."""
+"""Work in progress, or what the spec requests."""
 
 PASSING = frozenset({
     "NoCheckSlot", "NoCollectionSlot", "NoTransferSlot", "WaitingForQuota",
@@ -45,7 +45,7 @@ FLAWED_SUCCESS = frozenset({"Salvaged", "DrillFoundDifference"})
 
 
 def of_trouble(reason: str) -> Verdict:
-    """For a reason that says why something is not as it should be."""
+    """Classify the reason for an unmet condition as normal, transient or a problem. Unknown reasons are problems."""
     return Verdict.WELL if reason in ORDINARY else Verdict.WAITS if reason in PASSING else Verdict.PROBLEM
 
 

@@ -18,22 +18,21 @@ from cinderbank.lineage import BATCH_TAG
 @dataclass(slots=True)
 class RetryPlan:
     bodies: list[Raw] = field(default_factory=list)
-    """The objects to create."""
     notes: list[str] = field(default_factory=list)
     """What the user may not expect."""
     claims: list[str] = field(default_factory=list)
-    """Those whose volumes are swapped."""
+    """The PVCs whose volumes are replaced."""
 
 
 def repeats_of(cluster: Cluster, runs: Iterable[Raw], fields: Sequence[tuple[str, str]] = ()) -> RetryPlan:
-    """Changes nothing. A restore that swaps volumes is repeated with its whole set. Raises InvalidSpec."""
-    found, swapping = RetryPlan(), set[str]()
+    """Plan the retry of failed runs, and change nothing. A rollback is retried as a whole set. Raises InvalidSpec."""
+    found, rollbacks = RetryPlan(), set[str]()
     for raw in runs:
         run = AnyKind(raw)
         if not has_failed(raw):
             raise InvalidSpec(f"{title(raw)} is {run.status.phase}; only a Failed or Canceled object can be retried")
         if raw["kind"] == VOLUME_RESTORE and ClaimRestore(raw).is_swap:
-            swapping.add(run.metadata.name)
+            rollbacks.add(run.metadata.name)
             continue
         spec = with_fields(raw["kind"], spec_alone(raw), fields)
         if raw["kind"] == VOLUME_BACKUP:
@@ -46,16 +45,16 @@ def repeats_of(cluster: Cluster, runs: Iterable[Raw], fields: Sequence[tuple[str
         is_same_volume = raw["kind"] == VOLUME_BACKUP and spec.get("source") == raw["spec"].get("source")
         volume_name = VolumeBackup(raw).volume_name if is_same_volume else ""
         found.bodies.append(new(raw["kind"], run.metadata.generate_name or run.metadata.name, spec, volume_name))
-    if swapping:
-        again = repeated(History(cluster.all(VOLUME_RESTORE)), swapping, fields)
-        found.claims = [ClaimRestore(each).claim for each in again]
+    if rollbacks:
+        retries = repeated(History(cluster.all(VOLUME_RESTORE)), rollbacks, fields)
+        found.claims = [ClaimRestore(each).claim for each in retries]
         found.notes.append(f"This replaces the volumes of {format_names(found.claims)}, and restarts their Pods.")
-        found.bodies += again
+        found.bodies += retries
     return found
 
 
 def spec_alone(raw: Raw) -> Raw:
-    """The spec of a repeat. A later snapshot must not complete the set of a server, or the run of one command."""
+    """Return the spec without cancel, server, set and batch tag: a later snapshot must not complete the old run."""
     removed: Raw = {"cancel": None, "server": None, "set": None}
     if raw["kind"] == VOLUME_BACKUP and BATCH_TAG in VolumeBackup(raw).spec.tags:
         removed["tags"] = {BATCH_TAG: None}

@@ -16,7 +16,7 @@ from cinderbank.lineage import CLAIM_NAME_TAG, CLAIM_NAMESPACE_TAG
 
 @dataclass(kw_only=True)
 class RunRequest:
-    """What backups and restores share. The fields of a request have the names and meanings of the CLI's options."""
+    """What backup and restore requests share. Fields are named after the CLI's options; `claim` is --pvc."""
 
     volumes: Sequence[str] = ()
     claim: Sequence[str] = ()
@@ -56,7 +56,7 @@ class RestoreRequest(RunRequest):
     mixed_runs: bool = False
 
     def options(self, option: str = "") -> list[str]:
-        """Returns the options for a suggested command with the same sources and targets. `option` selects its run."""
+        """Return the options for a suggested command with the same sources and targets. `option` selects its run."""
         as_of = None if option.startswith("--as-of") or not self.as_of else self.as_of.isoformat()
         given = {"site": self.site, "as-of": as_of, "volume-type": self.type, "availability-zone": self.zone}
         given |= {
@@ -65,16 +65,16 @@ class RestoreRequest(RunRequest):
         }
         given |= {"name": self.name, "to-pvc": self.to_claim, "size-gib": str(self.size_gib or "")}
         pairs = {"tag": self.tag, "map-class": self.map_class, "map-type": self.map_type, "map-zone": self.map_zone}
-        words = [f"--{name}={value}" for name, value in given.items() if value]
-        words += [f"--{name}={key}={value}" for name, own in (pairs | {"set": self.set}).items() for key, value in own]
-        return [*words, option] if option else words
+        args = [f"--{name}={value}" for name, value in given.items() if value]
+        args += [f"--{name}={key}={value}" for name, own in (pairs | {"set": self.set}).items() for key, value in own]
+        return [*args, option] if option else args
 
 
 STANDBY_MODES = {"auto": "Auto", "never": "Never", "as-is": "AsIs"}
 
 
 def backup_specs(arguments: BackupRequest, bank: str, credentials: Raw) -> dict[str, Raw]:
-    """Returns the spec of a VolumeBackup for each volume and PVC of the request. Raises InvalidSpec."""
+    """Return the spec of a VolumeBackup for each volume and PVC of the request. Raises InvalidSpec."""
     sources = {name: _volume(name) for name in arguments.volumes}
     sources |= {f"claim/{name}": {"persistentVolumeClaim": {"name": name}} for name in arguments.claim}
     return {label: backup_spec(arguments, source, bank, credentials) for label, source in sources.items()}
@@ -95,7 +95,7 @@ def _volume(name: str) -> Raw:
 
 
 def restore_specs(arguments: RestoreRequest, bank: str, credentials: Raw, namespace: str = "") -> dict[str, Raw]:
-    """Returns the spec of a VolumeRestore for each volume and PVC of the request. Raises InvalidSpec."""
+    """Return the spec of a VolumeRestore for each volume and PVC of the request. Raises InvalidSpec."""
     specs = {name: restore_spec(arguments, _source(arguments, bank, name), credentials) for name in arguments.volumes}
     for given, source in _claims_given(arguments, namespace).items():
         spec = claim_spec(arguments, bank, credentials, source)
@@ -104,7 +104,7 @@ def restore_specs(arguments: RestoreRequest, bank: str, credentials: Raw, namesp
 
 
 def claims_named(arguments: RestoreRequest, namespace: str) -> dict[str, tuple[str, str]]:
-    """Returns, by the name that each --claim gets here, its old namespace and name. Raises InvalidSpec."""
+    """Return the source namespace and name of each --pvc, by the name that it gets here. Raises InvalidSpec."""
     found = _claims_given(arguments, namespace).values()
     if arguments.to_claim and len(found) > 1:
         raise InvalidSpec(f"--to-pvc is for one PVC, but this command restores {len(found)}")
@@ -127,7 +127,7 @@ def _claims_given(arguments: RestoreRequest, namespace: str) -> dict[str, tuple[
 
 
 def old_namespace(arguments: RestoreRequest, namespace: str) -> str:
-    """Returns the namespace whose claims --map-namespace brings into this one. Raises InvalidSpec."""
+    """Return the namespace whose PVCs --map-namespace brings into this one. Raises InvalidSpec."""
     mapping = _mapped(arguments, "namespace")
     found = [old for old, new in mapping.items() if new == namespace]
     if mapping and len(found) != 1:
@@ -137,18 +137,18 @@ def old_namespace(arguments: RestoreRequest, namespace: str) -> str:
 
 def mappings_of(arguments: RestoreRequest) -> Raw:
     fields = {"volumeType": "type", "availabilityZone": "zone", "storageClass": "class"}
-    return {field: found for field, what in fields.items() if (found := _mapped(arguments, what))}
+    return {field: found for field, subject in fields.items() if (found := _mapped(arguments, subject))}
 
 
-def _mapped(arguments: RestoreRequest, what: str) -> dict[str, str]:
-    """The pairs of --map-WHAT. Callers from before these options have none."""
-    return dict(getattr(arguments, f"map_{what}", ()))
+def _mapped(arguments: RestoreRequest, subject: str) -> dict[str, str]:
+    """Return the pairs of the option --map-SUBJECT. Callers from before these options have none."""
+    return dict(getattr(arguments, f"map_{subject}", ()))
 
 
 def claim_spec(
     arguments: RestoreRequest, bank: str, credentials: Raw, source: tuple[str, str], until: datetime | None = None
 ) -> Raw:
-    """Returns the spec that restores the newest backup of this namespace and claim, up to `until` and to --as-of."""
+    """Return the spec that restores the newest backup of this namespace and PVC, up to `until` and to --as-of."""
     selector: Raw = {"tags": {CLAIM_NAMESPACE_TAG: source[0], CLAIM_NAME_TAG: source[1]}}
     if until:
         selector["asOf"] = min(until, arguments.as_of or until).isoformat()
@@ -187,7 +187,7 @@ def _source(arguments: RestoreRequest, bank: str, given: str) -> Raw:
 
 
 def selected(arguments: RestoreRequest, bank: str, selector: Raw) -> Raw:
-    """Returns the spec.source for this selector, with --site, --as-of and --tag."""
+    """Return the spec.source for this selector, with --site, --as-of and --tag."""
     as_of = arguments.as_of and arguments.as_of.isoformat()
     wanted = {"site": arguments.site, "asOf": as_of, "tags": dict(arguments.tag) or None}
     return {"bank": {"bankRef": {"name": bank}, "selector": merged(wanted, selector)}}

@@ -28,7 +28,7 @@ _RIVALS = {
 
 
 def merged(old: Mapping[str, Any], changes: Mapping[str, Any]) -> dict[str, Any]:
-    """Returns `old` with these changes, at any depth. None removes a key, as in a JSON Merge Patch."""
+    """Return `old` with these changes, at any depth. None removes a key, as in a JSON Merge Patch."""
     found = dict(old)
     for key, value in changes.items():
         if value is None:
@@ -41,10 +41,8 @@ def merged(old: Mapping[str, Any], changes: Mapping[str, Any]) -> dict[str, Any]
 
 
 def with_fields(kind: str, spec: Mapping[str, Any], fields: Iterable[tuple[str, str]]) -> dict[str, Any]:
-    """Returns the spec with each path, such as timeouts.image, set to its value. An empty value removes the field.
-
-    Raises InvalidSpec for a field that the kind does not have.
-    """
+    """Return the spec with each path, such as timeouts.image, set to its value. An empty value removes the field.
+    Raises InvalidSpec for a field that the kind does not have."""
     found = dict(spec)
     for path, text in fields:
         change = _change(_schema(kind), path.removeprefix("spec."), text, "spec")
@@ -53,11 +51,11 @@ def with_fields(kind: str, spec: Mapping[str, Any], fields: Iterable[tuple[str, 
 
 
 def _without_rivals(change: Mapping[str, Any], parent: str = "") -> dict[str, Any]:
-    """Returns a change that also removes the fields that cannot be set together with the new one."""
-    rivals = _RIVALS.get(parent, ())
+    """Return a change that also removes the fields that cannot be set together with the new one."""
+    exclusive = _RIVALS.get(parent, ())
     inner = {key: _without_rivals(value, key) if isinstance(value, dict) else value for key, value in change.items()}
     outdated = ("warnings",) if parent == "bank" else ()  # they are about the backup that was named before
-    return dict.fromkeys((*rivals, *outdated) if change.keys() & rivals else ()) | inner
+    return dict.fromkeys((*exclusive, *outdated) if change.keys() & exclusive else ()) | inner
 
 
 @cache
@@ -65,15 +63,15 @@ def _schema(kind: str) -> dict[str, Any]:
     return next(structural_schema(each.spec) for each in RESOURCES if each.kind == kind)
 
 
-def _change(schema: Mapping[str, Any], path: str, text: str, where: str) -> dict[str, Any]:
+def _change(schema: Mapping[str, Any], path: str, text: str, parent: str) -> dict[str, Any]:
     if "additionalProperties" in schema:  # a map, whose keys may contain dots
         return {path: text or None}
     name, _, rest = path.partition(".")
-    known = schema.get("properties", {})
-    if name not in known:
-        raise InvalidSpec(f"--set: {where} has no field {name!r}; it has: {', '.join(known) or 'none'}")
+    properties = schema.get("properties", {})
+    if name not in properties:
+        raise InvalidSpec(f"--set: {parent} has no field {name!r}; it has: {', '.join(properties) or 'none'}")
     if rest:
-        return {name: _change(known[name], rest, text, f"{where}.{name}")}
-    if known[name]["type"] == "string":
+        return {name: _change(properties[name], rest, text, f"{parent}.{name}")}
+    if properties[name]["type"] == "string":
         return {name: text or None}
-    return {name: user_yaml.load(text, f"--set: the value of {where}.{name}")}
+    return {name: user_yaml.load(text, f"--set: the value of {parent}.{name}")}

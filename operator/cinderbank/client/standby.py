@@ -30,7 +30,7 @@ class StandbyRequest(RestoreRequest):
 
 
 def only_other_site(points: Iterable[Point], own_site: str) -> str:
-    """The site to follow if the user has named none. Raises InvalidSpec unless there is exactly one."""
+    """Return the only other site with backups, as the default for --site. Raises InvalidSpec for none or several."""
     sites = {each.key.site for each in points}
     if len(others := sites - {own_site}) != 1:
         raise InvalidSpec(f"choose a site with --site; the bank has backups of: {', '.join(sorted(sites)) or 'none'}")
@@ -38,14 +38,14 @@ def only_other_site(points: Iterable[Point], own_site: str) -> str:
 
 
 def with_new_volumes_accepted(standby: Raw) -> Raw:
-    """Returns the spec with the unrelated volumes that the status reports. Later ones need another confirmation."""
+    """Return the spec with the unrelated volumes that the status reports. Later ones need another confirmation."""
     holds = (each.hold for each in VolumeStandby(standby).status.volumes if each.hold)
     new_ids = sorted({each.new_volume_id for each in holds if each.new_volume_id})
     return {**standby["spec"], **({"acceptedVolumeIDs": new_ids} if new_ids else {})}
 
 
 def standby_spec(request: StandbyRequest, before: Raw, namespace: str) -> Raw:
-    """Returns `before` with what the request specifies. A new selection replaces the old one. Raises InvalidSpec."""
+    """Return `before` with what the request specifies. A new selection replaces the old one. Raises InvalidSpec."""
     if request.all_volumes and (request.volumes or request.claim or request.all_pvcs):
         raise InvalidSpec("--all-volumes cannot be combined with volumes, --pvc or --all-pvcs")
     mapped = [old for old, new in request.map_namespace if new == namespace]

@@ -42,35 +42,33 @@ _LONGEST_TEXT = 100
 
 
 class Typed(NamedTuple):
-    """What a text says, before an option gives it a meaning."""
+    """The parts of a time that a user has typed, before the defaults of an option apply."""
 
     day: date
     clock: time | None
     zone: tzinfo | None
-    """None for that of this machine."""
+    """None for the time zone of this machine."""
 
 
 def past_time(given: str, now: datetime, zone: tzinfo | None = None) -> datetime:
-    """Reads a time up to which backups count. Raises InvalidSpec, also for a time of day that is still to come.
-
-    Without a zone of its own the time is in `zone`, by default that of this machine. A day alone means its end. A
-    weekday is the last one before today.
-    """
-    typed = _read(given, now, zone, zone)
-    found = _moment(given, typed, time(23, 59, 59))
-    if found > now and (typed.clock or typed.day > now.astimezone(typed.zone).date()):
-        raise InvalidSpec(f"{given!r} is in the future: it is {now.astimezone(typed.zone):%Y-%m-%d %H:%M %Z} now")
+    """Parse a time up to which backups count. Raises InvalidSpec, also for a time of day that is still to come. Without
+    a zone of its own the time is in `zone`, by default that of this machine. A day alone means its end. A weekday is
+    the last one before today."""
+    parsed = _read(given, now, zone, zone)
+    found = _moment(given, parsed, time(23, 59, 59))
+    if found > now and (parsed.clock or parsed.day > now.astimezone(parsed.zone).date()):
+        raise InvalidSpec(f"{given!r} is in the future: it is {now.astimezone(parsed.zone):%Y-%m-%d %H:%M %Z} now")
     return min(found, now)
 
 
 def boundary(given: str, now: datetime, zone: tzinfo | None = None) -> datetime:
-    """Reads an end of a period, in the spellings of `past_time`. It may be in the future, and a day alone means its
-    beginning. A date without a zone is in UTC, as in the tables from which it is copied. Raises InvalidSpec."""
+    """Parse an end of a period, in the spellings of `parse_past_time`. It may be in the future, and a day alone means
+    its beginning. A date without a zone is in UTC, as in the tables from which it is copied. Raises InvalidSpec."""
     return _moment(given, _read(given, now, zone, UTC), time())
 
 
 def exact_time(given: str) -> datetime:
-    """As `boundary`, for a file: it must mean the same on any day. Raises InvalidSpec."""
+    """Parse a time from a file, where it must be absolute: relative times raise InvalidSpec, as invalid ones do."""
     one, other = (boundary(given, datetime(year, 6, 1, tzinfo=UTC)) for year in (3000, 3001))
     if one != other:
         raise _no_time(given)
@@ -78,14 +76,13 @@ def exact_time(given: str) -> datetime:
 
 
 def told(moment: datetime) -> str:
-    """Says a moment in the zone of this machine, and in UTC."""
     return f"{moment.astimezone():%A %Y-%m-%d %H:%M %Z} ({moment.astimezone(UTC):%Y-%m-%d %H:%M:%S}Z)"
 
 
-def _moment(given: str, typed: Typed, otherwise: time) -> datetime:
+def _moment(given: str, parsed: Typed, default_time: time) -> datetime:
     try:
-        found = datetime.combine(typed.day, typed.clock or otherwise, typed.zone).astimezone(UTC)
-        found.astimezone()  # so that `told` can say it
+        found = datetime.combine(parsed.day, parsed.clock or default_time, parsed.zone).astimezone(UTC)
+        found.astimezone()  # fails now if the time cannot be shown in the local zone
     except (ValueError, OverflowError, OSError):
         raise _no_time(given) from None
     return found
@@ -142,7 +139,7 @@ def _spelled(text: str, now: datetime, local: tzinfo | None, zone_of_dates: tzin
 
 
 def _zone(parts: dict[str, str], day: date, clock: time | None, local: tzinfo | None) -> tzinfo | None:
-    """An abbreviation such as CST has several meanings, so only that of the user's own zone on that day is accepted."""
+    """Return the zone in `parts`, if any. An abbreviation such as CST is ambiguous, so it must be the user's own."""
     name = parts.get("zone", "")
     if "offset" in parts:
         return time.fromisoformat(f"00:00{parts['offset']}").tzinfo
@@ -184,7 +181,7 @@ def _clock(text: str, half: str) -> time:
 
 
 def time_of_day(given: str) -> time:
-    """Reads 02:30 or 2am. Raises InvalidSpec."""
+    """Parse a time such as 02:30 or 2am. Raises InvalidSpec."""
     with suppress(ValueError):
         if found := re.fullmatch(_CLOCK, given.strip().lower(), re.ASCII):
             return _clock(found["clock"], found["half"] or "")

@@ -1,1 +1,1 @@
-"""The reconcilers: each reads its objects, asks the rules what to do, does it, and writes the status."""
+"""The reconcilers: each reads its objects, performs the step that the rules decide, and writes the status."""

@@ -1,12 +1,12 @@
-"""Tells a new VolumeBackup from one that was applied again without its status, and gives backups the tags for that.
+"""Distinguishes a new VolumeBackup from one that was applied again without its status, and tags backups for that.
 
-| the object | the bank has | it |
+| the VolumeBackup | the bank has | result |
 |---|---|---|
-| is of a policy's run | a backup of its name | stands for it |
+| belongs to a policy's run | a backup of its name | adopts the backup |
 | | none, and the run is over | fails: RunIsOver |
 | has a generated name | | takes a snapshot |
-| is the first of its name in a new namespace | a backup that such an object made before, of the same source | stands for it |
-| | one that may be that, or the object came a day late | fails: EarlierBackupExists |
+| is the first of its name in a new namespace | an earlier backup of the same object name and source | adopts the backup |
+| | an uncertain match, or a match for an object that is a day late | fails: EarlierBackupExists |
 | any other | | takes a snapshot |
 """
 
@@ -29,18 +29,18 @@ from cinderbank.policy.adoption import Home, group_of, predecessor
 from cinderbank.policy.volume_selection import CREATED_ANNOTATION, POLICY_LABEL, Child, read_run_label, run_label
 
 PROMPT = timedelta(minutes=10)
-"""An object that is created this soon after the time in its name, or in CREATED_ANNOTATION, needs no word of its policy."""
+"""A VolumeBackup created this soon after its run's time, or after `CREATED_ANNOTATION`, is due without more checks."""
 REBUILD = timedelta(days=1)
-"""An object that is created later than this after its namespace may be no part of the rebuild."""
+"""An object that is created later than this after its namespace may not be part of a cluster rebuild."""
 LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 
 
 def home_of(context: Context, namespace: str) -> Home | None:
-    """None if the operator may not read the namespace."""
+    """Return the identity of a namespace; None if it is missing or the operator may not read it."""
     with suppress(Forbidden):
-        found = AnyKind(context.api.get(namespace_path(namespace))).metadata
-        if layout.is_uuid(found.uid) and found.creation_timestamp is not None:
-            return Home(namespace, found.uid, found.creation_timestamp)
+        metadata = AnyKind(context.api.get(namespace_path(namespace))).metadata
+        if layout.is_uuid(metadata.uid) and metadata.creation_timestamp is not None:
+            return Home(namespace, metadata.uid, metadata.creation_timestamp)
     return None
 
 
@@ -60,38 +60,39 @@ def maker_tags(raw: Raw, home: Home | None) -> dict[str, str]:
 def earlier_of(
     context: Context, bank: StoredBank, raw: Raw, request: BackupRequest, home: Home | None
 ) -> Earlier | None:
-    """For an object that has not begun. None if it is to take a snapshot. Raises what the bank and the API server raise."""
+    """Return the backup that a VolumeBackup adopts instead of starting, or why it must fail or wait. Return None if it
+    should take a snapshot. `home` is its namespace. Raises the errors of the bank and the API server."""
     backup = VolumeBackup(raw)
     if (child := child_of(raw)) is not None:
         return _of_run(context, bank, backup, child, home)
-    # A given snapshot has the old data.
+    # A snapshot that the spec names still has the old data.
     if home is None or request.snapshot_id is not None or _has_new_name(backup):
         return None
     return _of_name(context, bank, backup, request, home)
 
 
 def _has_new_name(backup: VolumeBackup) -> bool:
-    """True if the name was generated for this object. An exported one still has generateName, but is applied."""
+    """Return True if the name was generated for this object. An applied export also has generateName, but is old."""
     managers = backup.raw["metadata"].get("managedFields") or ()
     is_applied = LAST_APPLIED in backup.metadata.annotations or any(it.get("operation") == "Apply" for it in managers)
     return bool(backup.metadata.generate_name) and not is_applied
 
 
 def _of_run(
-    context: Context, bank: StoredBank, backup: VolumeBackup, child: Child, home: Home | None
+    context: Context, bank: StoredBank, backup: VolumeBackup, child: Child, namespace: Home | None
 ) -> Earlier | None:
     metadata = backup.metadata
     created_at = metadata.creation_timestamp or child.run_at
-    meant_at = read_run_label(metadata.annotations.get(CREATED_ANNOTATION, "")) or child.run_at
-    is_due = created_at - meant_at <= PROMPT or _is_asked_for(context, backup, child, created_at)
+    expected_at = read_run_label(metadata.annotations.get(CREATED_ANNOTATION, "")) or child.run_at
+    is_due = created_at - expected_at <= PROMPT or _is_asked_for(context, backup, child, created_at)
     try:
-        for made in owners.made_since(bank, child.volume_id, child.run_at) if layout.is_uuid(child.volume_id) else ():
-            # Without a namespace it may be the backup of the same run by a policy of the same name next door.
-            is_ours = made.namespace == metadata.namespace if made.namespace else made.begun_at < created_at
-            if made.name == child.name and is_ours and not (is_due and home and home.lives_beside(made)):
-                return Earlier(made.backup_id)
+        for stored in owners.made_since(bank, child.volume_id, child.run_at) if layout.is_uuid(child.volume_id) else ():
+            # A backup that records no namespace may come from a policy of the same name in another namespace.
+            is_ours = stored.namespace == metadata.namespace if stored.namespace else stored.begun_at < created_at
+            if stored.name == child.name and is_ours and not (is_due and namespace and namespace.lives_beside(stored)):
+                return Earlier(stored.backup_id)
     except CinderbankError:
-        if not is_due:  # otherwise a store that is down must not delay the snapshots of a run
+        if not is_due:  # a store outage must not delay the snapshots of a run that is due
             raise
     if is_due:
         return None
@@ -104,43 +105,43 @@ def _of_run(
 
 
 def _is_asked_for(context: Context, backup: VolumeBackup, child: Child, created_at: datetime) -> bool:
-    """True if the run of the object is the last one of its policy, or was when the object was created."""
+    """Return True if the backup's run is the latest of its policy, or was when the object was created."""
     path = object_path(VOLUME_BACKUP_POLICY, backup.metadata.namespace, backup.metadata.labels[POLICY_LABEL])
     policy = VolumeBackupPolicy(context.api.get(path))
-    last_at, since = policy.status.last_run_at, policy.metadata.creation_timestamp
-    if last_at is None or since is None:
+    last_run_at, policy_created_at = policy.status.last_run_at, policy.metadata.creation_timestamp
+    if last_run_at is None or policy_created_at is None:
         return False
-    return last_at <= child.run_at or (since <= child.run_at and created_at <= last_at)
+    return last_run_at <= child.run_at or (policy_created_at <= child.run_at and created_at <= last_run_at)
 
 
 def _of_name(
-    context: Context, bank: StoredBank, backup: VolumeBackup, request: BackupRequest, home: Home
+    context: Context, bank: StoredBank, backup: VolumeBackup, request: BackupRequest, own_ns: Home
 ) -> Earlier | None:
     metadata, now = backup.metadata, context.clock.now()
-    if not owners.has_any_before(bank, home.created_at):
+    if not owners.has_any_before(bank, own_ns.created_at):
         return None
     groups, found = {group_of(metadata.name), group_of(request.backup_name)}, None
-    # An old survey rules a predecessor out. Only a new one shows that this namespace has made no backup since.
-    for since in (home.created_at, metadata.creation_timestamp or home.created_at):
-        seen = context.surveys.of(bank, context.inventory, now, since)
-        if not seen.is_recent:
+    # An old scan can rule out a predecessor. Only a new one shows that this namespace has made no backup since.
+    for since in (own_ns.created_at, metadata.creation_timestamp or own_ns.created_at):
+        scan = context.surveys.of(bank, context.inventory, now, since)
+        if not scan.is_recent:
             return Earlier()
-        found = predecessor(home, metadata.name, request, (each for it in groups for each in seen.survey.group(it)))
+        found = predecessor(own_ns, metadata.name, request, (each for it in groups for each in scan.survey.group(it)))
         if found is None:
             return None
     assert found is not None
-    made = found.made
-    if not owners.take_name(bank, home.uid, made.name, metadata.uid):
+    stored = found.made
+    if not owners.take_name(bank, own_ns.uid, stored.name, metadata.uid):
         return None
     if not found.is_certain:
         doubt = "does not show that it belongs to the same object and source"
-    elif (metadata.creation_timestamp or now) - home.created_at > REBUILD:
+    elif (metadata.creation_timestamp or now) - own_ns.created_at > REBUILD:
         doubt = "this object was created more than a day after the namespace, and may be meant to back up current data"
     else:
-        return Earlier(made.backup_id)
+        return Earlier(stored.backup_id)
     message = (
-        f"backup {made.backup_id} of volume {made.volume_id}, of {made.snapshot_at:%FT%TZ}, has the name of this"
+        f"backup {stored.backup_id} of volume {stored.volume_id}, of {stored.snapshot_at:%FT%TZ}, has the name of this"
         f" object and is older than its namespace, but {doubt}. For a new backup, delete this object and apply it"
-        f" again. To adopt the old one, also set spec.backupID: {made.backup_id}"
+        f" again. To adopt the old one, also set spec.backupID: {stored.backup_id}"
     )
     return Earlier(refusal=InvalidSpec(message, reason="EarlierBackupExists"))

@@ -1,7 +1,7 @@
-"""Writes into the status of an object that its ticks fail, so that it does not keep looking well.
+"""Writes into the status of an object that its reconciliation fails, so that it does not appear healthy.
 
 A reconciler reports the errors that it expects. This is for those that escape it: a spec or status that cannot be read,
-or a bug. Only the conditions Ready, Reconciling and Stalled change, and the next tick that works writes them anew.
+or a bug. Only the conditions Ready, Reconciling and Stalled change, and the next success rewrites them.
 """
 
 from __future__ import annotations
@@ -25,11 +25,11 @@ log = logging.getLogger(__name__)
 
 NOT_RECONCILED = "the operator cannot reconcile this object, so its status may be outdated"
 OUTAGE = timedelta(seconds=20)
-"""An error that may pass by itself is shown when it has lasted this long."""
+"""A transient error is shown only when it has lasted this long."""
 
 
 class ErrorReporter:
-    """A key is never worked on by two threads at once, so this needs no lock."""
+    """Shows unexpected errors in the status. Needs no lock, as no two threads work on the same key at once."""
 
     def __init__(self, context: Context) -> None:
         self._context = context
@@ -39,7 +39,7 @@ class ErrorReporter:
         self._since.pop(key, None)
 
     def run(self, work: Work, key: Key, raw: Raw) -> float | None:
-        """Returns what `work` does. Raises its error unless the status now shows it."""
+        """Call `work`, and return the seconds until the next call. Re-raise its error unless the status shows it."""
         try:
             seconds = work(key, raw)
         except (Conflict, SourceGone):
@@ -51,7 +51,7 @@ class ErrorReporter:
                 raise
             self._context.metrics.error(error.reason)
             log.warning("%s: %s: %s", key, error.reason, error.message, exc_info=isinstance(error, BrokenInvariant))
-            # Not the queue's back-off: a bank is validated before it fails again, and that success would reset it.
+            # Bypass the queue's back-off: a bank's successful validation before each failure would reset it.
             return self._context.retry_seconds
         self.forget(key)
         return seconds
@@ -61,13 +61,13 @@ class ErrorReporter:
         message = redact(f"{NOT_RECONCILED}: {error.message}")
         ready, *others = (replace(each, message=each.message and message) for each in blocked(error))
         try:
-            raw = find_object(context.api, key)  # the tick may have written to it
+            raw = find_object(context.api, key)  # the reconciliation may have changed it
             if raw is None or known_of(raw).finished:  # a final result stays true
                 return False
             status = raw.get("status") or {}
             before, generation = status.get("conditions") or [], raw["metadata"].get("generation", 0)
-            was_refusing = any((each.get("type"), each.get("status")) == ("Ready", "False") for each in before)
-            if key.kind == BACKUP_BANK and not was_refusing:  # False would stop its backups, which may well work
+            was_not_ready = any((each.get("type"), each.get("status")) == ("Ready", "False") for each in before)
+            if key.kind == BACKUP_BANK and not was_not_ready:  # False would stop its backups, which may well work
                 ready = replace(ready, status="Unknown")
             new = [each.dump() for each in merge_conditions((ready, *others), before, generation, context.clock.now())]
             conditions = {each.get("type"): each for each in (*before, *new)}

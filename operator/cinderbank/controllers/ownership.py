@@ -1,4 +1,4 @@
-"""Decides whether a namespace may delete a backup. Retention and the deletion of a VolumeBackup both ask here.
+"""Decides whether a namespace may delete a backup. Retention and the deletion of a VolumeBackup both use this.
 
 The owner of a backup is the namespace whose uid is in its manifest. The status of an object proves nothing, because a
 copy of the cluster has the same one.
@@ -39,60 +39,59 @@ from cinderbank.lineage import BackupOrigin
 from cinderbank.policy.adoption import Home
 
 SETTLING = timedelta(hours=1)
-"""After an outage of the store, or one that has stopped this operator too, other clusters get this long to write their
-markers again."""
+"""How long other clusters get to renew their writer markers after an outage of the store or of this operator too."""
 CLOCK_SKEW = timedelta(minutes=5)
-"""Between the API server, which dates an object, and the operator, which dates its backup."""
+"""The tolerance between the API server, which dates an object, and the operator, which dates its backup."""
 
 
 class Ownership:
-    """The answers for one BackupBank. Each fact is read at most once, so use it for one reconciliation only. Its methods
-    raise what the API server and the store raise."""
+    """Decides which backups of one BackupBank a namespace may delete. Each fact is read at most once, so use it for one
+    reconciliation only. Its methods raise what the API server and the store raise."""
 
     def __init__(self, context: Context, namespace: str, bank_name: str) -> None:
         self._context, self._namespace, self._bank_name = context, namespace, bank_name
 
     def refusal(self, site: str, backup_id: BackupId, *, is_adopted: bool, object_at: datetime | None) -> str:
-        """Returns why the backup must not be deleted, as a clause; empty if it may be. `object_at` is when its
-        VolumeBackup was created; None if that has only found it in the bank."""
-        maker = self._maker(site, backup_id)
+        """Return why the backup must not be deleted, as a clause; empty if it may be. `object_at` is when its
+        VolumeBackup was created; None if that object has adopted the backup instead of creating it."""
+        origin = self._maker(site, backup_id)
         if site != self._bank.site:
             return f"it belongs to site {site}, and BackupBank {self._bank_name} belongs to site {self._bank.site}"
-        is_known = bool(maker.namespace_uid) and self._home is not None
-        if self._home is not None and maker.namespace_uid == self._home.uid:
+        knows_owner = bool(origin.namespace_uid) and self._home is not None
+        if self._home is not None and origin.namespace_uid == self._home.uid:
             return ""
-        may_be_ours = not is_known and object_at is not None and object_at <= begun_at(backup_id) + CLOCK_SKEW
-        why = self._neighbour(site, backup_id, maker) or self.other_writer
-        if why := why or ("" if may_be_ours else self.concurrent_writer):
-            whose = "another namespace created it" if is_known else "it does not record its owner"
-            return f"{whose}, and {why}"
-        if is_known and not is_adopted:
-            return f"an earlier namespace ({maker.namespace_uid}) created it, and this one has not adopted it"
+        may_be_ours = not knows_owner and object_at is not None and object_at <= begun_at(backup_id) + CLOCK_SKEW
+        reason = self._neighbour(site, backup_id, origin) or self.other_writer
+        if reason := reason or ("" if may_be_ours else self.concurrent_writer):
+            owner_clause = "another namespace created it" if knows_owner else "it does not record its owner"
+            return f"{owner_clause}, and {reason}"
+        if knows_owner and not is_adopted:
+            return f"an earlier namespace ({origin.namespace_uid}) created it, and this one has not adopted it"
         return ""
 
     def refusal_for(self, backup: VolumeBackup, backup_id: BackupId) -> str:
-        """As `refusal`, for the backup of an object that is being deleted, or for a copy of that backup."""
+        """Return why a deleted VolumeBackup must not delete its backup, or a copy of it; empty if it may."""
         site = backup.status.site or ""
-        was_found = bool(backup.status.adopted)
-        object_at = None if was_found else backup.metadata.creation_timestamp
-        why = self.refusal(site, backup_id, is_adopted=was_found or asks_to_adopt(backup), object_at=object_at)
-        # A deletion that has begun is finished.
-        return "" if why and state.has_tomb(self._bank.store, site, backup_id) else why
+        adopted = bool(backup.status.adopted)
+        object_at = None if adopted else backup.metadata.creation_timestamp
+        reason = self.refusal(site, backup_id, is_adopted=adopted or asks_to_adopt(backup), object_at=object_at)
+        # A deletion that has already written its tombstone may be completed.
+        return "" if reason and state.has_tomb(self._bank.store, site, backup_id) else reason
 
     def knows(self, site: str, backup_id: BackupId) -> bool:
-        """True if `refusal` need not read the manifest."""
+        """Return True if `refusal` need not read the manifest."""
         return (*self._reader, site, backup_id) in self._context.makers
 
     @cached_property
     def other_writer(self) -> str:
-        """Says which other cluster is active under the site's name, as a clause; empty if none is."""
+        """Return a clause that names another cluster that is active under the site's name; empty if there is none."""
         bank, others = self._bank, self._other_markers
         if not others:
             return ""
-        # Our own marker has the store's time, so a wrong clock here makes nobody look silent.
+        # Our own marker has the store's time, so a wrong local clock cannot make another writer seem inactive.
         own_times = [at for writer, at in self._markers.items() if writer not in others and not bank.read_only]
-        if why := store_check.active_writer(others, bank.site, max(own_times, default=bank.now())):
-            return why
+        if reason := store_check.active_writer(others, bank.site, max(own_times, default=bank.now())):
+            return reason
         ready_at = self._object.condition("Ready").last_transition_time
         if self._context.clock.now() - max(ready_at, self._context.started_at or ready_at) < SETTLING:
             return (
@@ -103,7 +102,7 @@ class Ownership:
 
     @cached_property
     def concurrent_writer(self) -> str:
-        """As `other_writer`, for a cluster that has run at the same time as this one and may only have an outage."""
+        """Return a clause that names a cluster that ran at the same time as this one and may only be down; or empty."""
         for writer, at in self._other_markers.items():
             if writer in (self._object.status.concurrent_writers or ()):
                 return (
@@ -119,7 +118,7 @@ class Ownership:
 
     @cached_property
     def _other_markers(self) -> Mapping[str, datetime]:
-        # An operator that may not read the uid of its cluster signs with those of its BackupBanks.
+        # An operator that may not read the uid of its cluster names its markers after the uids of its BackupBanks.
         own = {read_cluster_uid(self._context.api), *self._context.inventory.bank_uids()} if self._markers else ()
         return {writer: at for writer, at in self._markers.items() if writer not in own}
 
@@ -127,31 +126,31 @@ class Ownership:
     def _object(self) -> BackupBank:
         return BackupBank(self._context.api.get(object_path(BACKUP_BANK, self._namespace, self._bank_name)))
 
-    def _neighbour(self, site: str, backup_id: BackupId, maker: BackupOrigin) -> str:
-        if maker.namespace == self._namespace:
-            return ""  # a cluster has one namespace of a name
-        if maker.namespace and may_exist(self._context.api, maker.namespace):
-            return f"its namespace {maker.namespace} still exists, or this operator lacks permission to check that"
-        if neighbour := self._next_door.get((site, backup_id)):
-            return f"namespace {neighbour} also has a VolumeBackup for it"
+    def _neighbour(self, site: str, backup_id: BackupId, origin: BackupOrigin) -> str:
+        if origin.namespace == self._namespace:
+            return ""  # no other namespace of this cluster can have our name
+        if origin.namespace and may_exist(self._context.api, origin.namespace):
+            return f"its namespace {origin.namespace} still exists, or this operator lacks permission to check that"
+        if other := self._next_door.get((site, backup_id)):
+            return f"namespace {other} also has a VolumeBackup for it"
         return ""
 
     def _maker(self, site: str, backup_id: BackupId) -> BackupOrigin:
         def read() -> BackupOrigin:
-            self._bank.open()  # its errors are not those of a manifest
+            self._bank.open()  # outside the try: its errors must not count as an unreadable manifest
             try:
-                about = self._bank.find(backup_id, site)
+                description = self._bank.find(backup_id, site)
             except CinderbankError as error:
                 if state.is_of_store(error):
                     raise
-                about = None
-            return lineage.maker_of(about.tags if about else {})
+                description = None
+            return lineage.maker_of(description.tags if description else {})
 
         return self._context.makers.get((*self._reader, site, backup_id), read)
 
     @cached_property
     def _reader(self) -> tuple[str, str, str]:
-        """A manifest never changes, but another address or other keys may show another one."""
+        """Return the prefix of cache keys. A manifest never changes, but another address or key may show another."""
         version = self._context.inventory.bank_version(self._namespace, self._bank_name)
         return self._namespace, self._bank_name, version
 

@@ -1,4 +1,2 @@
-"""Reads single files of a backup. libguestfs mounts the served disk in a small virtual machine.
-
-So a kernel replays the journal, and what a tenant has written is parsed away from the bank's keys. docs/adr/0039-files.md.
-"""
+"""File-level restore. libguestfs mounts a backup's NBD disk in a small virtual machine, so that a kernel replays the
+journal, and a tenant's data is parsed in isolation from the bank's keys. See docs/adr/0039-files.md."""

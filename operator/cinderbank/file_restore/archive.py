@@ -1,4 +1,4 @@
-"""Files on their way out of a backup, and their form as a tar archive."""
+"""Represents restored files as tar members, and streams them as a tar archive."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from cinderbank.errors import DataCorrupt
 PIECE_BYTES = 1 << 20
 _ATTRIBUTE = "SCHILY.xattr."
 _KEPT_FIELDS = ("SCHILY.", "RHT.", "mtime")
-"""The fields of tar for extended attributes, ACLs, SELinux, and fractions of a second."""
+"""The prefixes of the pax headers for extended attributes, ACLs, SELinux and sub-second times."""
 
 
 class Member(NamedTuple):
@@ -21,7 +21,7 @@ class Member(NamedTuple):
 
 
 def name_of(raw: bytes) -> str:
-    """Return a name as tarfile has it. Nothing is lost."""
+    """Decode a file name losslessly, as `tarfile` does."""
     return raw.decode("utf-8", "surrogateescape")
 
 
@@ -30,7 +30,7 @@ def raw_of(name: str) -> bytes:
 
 
 def attribute_field(name: bytes) -> str:
-    """Return the field in which GNU tar keeps this extended attribute."""
+    """Return the name of the pax header in which GNU tar stores this extended attribute."""
     return _ATTRIBUTE + name_of(name).replace("%", "%25").replace("=", "%3D")
 
 
@@ -42,7 +42,7 @@ def attributes_of(info: tarfile.TarInfo) -> dict[bytes, bytes]:
 
 
 def modified_ns(info: tarfile.TarInfo) -> int:
-    """A float is too coarse for that. Raises ArithmeticError, ValueError."""
+    """Return the exact modification time, which a float cannot hold. Raises ArithmeticError, ValueError."""
     return int(Decimal(info.pax_headers.get("mtime", info.mtime)).scaleb(9))
 
 
@@ -51,7 +51,7 @@ def _is_utf8(text: str) -> bool:
 
 
 def shown(raw: bytes) -> str:
-    """Return a name for people: what is not UTF-8, or not printable, is written as \\xNN, as in $'...' of a shell."""
+    """Format a name for display. Invalid UTF-8 and unprintable bytes become \\xNN, as in $'...' of a shell."""
     escaped = (
         c if c.isprintable() else "".join(f"\\x{byte:02x}" for byte in raw_of(c))
         for c in name_of(raw).replace("\\", "\\\\")
@@ -60,8 +60,8 @@ def shown(raw: bytes) -> str:
 
 
 def parts_of(name: str) -> list[bytes]:
-    """Split the name of a member. Raises DataCorrupt for one that could lead out of its folder: a damaged or forged file
-    system can have any."""
+    """Split a member's path into its components. Raises DataCorrupt if it could escape the target directory, because a
+    damaged or forged file system can contain any name."""
     parts = raw_of(name).split(b"/")
     if {b"", b".", b".."} & set(parts) or "\0" in name:
         raise DataCorrupt(f"the file system has an entry {shown(raw_of(name))[:300]}, which is not a valid path")
@@ -69,7 +69,7 @@ def parts_of(name: str) -> list[bytes]:
 
 
 def as_tar(members: Iterable[Member]) -> Iterator[bytes]:
-    """Yield a tar archive. After an error it has no end."""
+    """Yield the bytes of a tar archive. After an error, the end-of-archive marker is missing."""
     for info, content in members:
         for name in (info.name, *([info.linkname] if info.islnk() else [])):
             parts_of(name)
@@ -77,7 +77,7 @@ def as_tar(members: Iterable[Member]) -> Iterator[bytes]:
         info.pax_headers = {
             k: value for k, value in info.pax_headers.items() if k.startswith(_KEPT_FIELDS) and _is_utf8(k)
         }
-        # GNU tar warns of the field with which pax marks a name that is not UTF-8. Its own format needs none.
+        # GNU tar warns about the pax header that marks a name as not UTF-8. The GNU format needs no such header.
         is_binary = not _is_utf8(info.name + info.linkname) and info.pax_headers.keys() <= {"mtime"}
         info.mtime = int(info.mtime) if is_binary else info.mtime
         yield info.tobuf(tarfile.GNU_FORMAT if is_binary else tarfile.PAX_FORMAT, "utf-8", "surrogateescape")

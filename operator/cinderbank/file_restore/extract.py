@@ -1,9 +1,6 @@
-"""Writes files of a backup into a folder of this machine.
-
-Nothing is written outside of that folder, and nothing that exists is changed, whatever names and links the members have:
-each is created anew, below a descriptor that was opened without following a link. A result gets its name only when it is
-complete.
-"""
+"""Extracts files of a backup into a local directory. Whatever names and links the members have, nothing is written
+outside that directory and no existing file is changed: each member is newly created, relative to a descriptor that was
+opened without following symbolic links. The result gets its final name only when it is complete."""
 
 from __future__ import annotations
 
@@ -24,7 +21,7 @@ _FOLDER = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW
 
 
 def require_free(path: Path) -> None:
-    """Raises InvalidSpec (TargetExists)."""
+    """Raise InvalidSpec (TargetExists) if anything exists at `path`, even a dangling link."""
     if os.path.lexists(path):
         raise target_exists(path)
 
@@ -51,19 +48,19 @@ def rename_without_replacing(source: Path, path: Path) -> None:
 
 @contextmanager
 def unfinished(path: Path) -> Iterator[Path]:
-    """Yield a free name beside `path`. What the block creates there gets the name `path`, or is removed after an error.
-    Raises InvalidSpec (TargetExists), OSError."""
+    """Yield a temporary path next to `path`. What the block creates there is renamed to `path`, or removed after an
+    error. Raises InvalidSpec (TargetExists), OSError."""
     require_free(path)
-    aside = temporary_name(path)
+    temporary = temporary_name(path)
     try:
-        yield aside
-        rename_without_replacing(aside, path)
+        yield temporary
+        rename_without_replacing(temporary, path)
     finally:
-        if _is_folder(aside):
-            _open_up(aside)
-            shutil.rmtree(aside, ignore_errors=True)
+        if _is_folder(temporary):
+            _open_up(temporary)
+            shutil.rmtree(temporary, ignore_errors=True)
         else:
-            aside.unlink(missing_ok=True)
+            temporary.unlink(missing_ok=True)
 
 
 def _is_folder(path: Path) -> bool:
@@ -71,7 +68,7 @@ def _is_folder(path: Path) -> bool:
 
 
 def _open_up(top: Path) -> None:
-    """Folders that already have their modes may not allow to delete their files."""
+    """Give all directories of a tree mode 0700, because their restored modes may prevent deleting their files."""
     with suppress(OSError):
         top.chmod(0o700)
         for folder, names, _ in os.walk(top):
@@ -80,21 +77,19 @@ def _open_up(top: Path) -> None:
 
 
 def write_tree(path: Path, members: Iterable[Member], on_skipped: Callable[[bytes], None]) -> None:
-    """Write the first member as `path`, and the others below it. Devices and FIFOs are left out.
-
-    Keeps modes without setuid and setgid, times, holes, hard links, and `user.` attributes; owners if we are root. Raises
-    DataCorrupt for members that no sound file system has, and as `unfinished`.
-    """
-    with unfinished(path) as aside, _opened(os.open(path.parent, os.O_RDONLY | os.O_DIRECTORY)) as root:
+    """Write the first member as `path`, and the others below it. Skip devices and FIFOs. Preserve modes without setuid
+    and setgid, times, holes, hard links, `user.` attributes and, for root, owners. Raises DataCorrupt for members that
+    no intact file system has, and what `create_atomically` raises."""
+    with unfinished(path) as temporary, _opened(os.open(path.parent, os.O_RDONLY | os.O_DIRECTORY)) as root:
         folders: list[tuple[list[bytes], tarfile.TarInfo]] = []
 
-        def place(name: str) -> list[bytes]:
-            return [os.fsencode(aside.name), *parts_of(name)[1:]]
+        def target_parts(name: str) -> list[bytes]:
+            return [os.fsencode(temporary.name), *parts_of(name)[1:]]
 
         for info, content in members:
-            *above, name = parts = place(info.name)
+            *parents, name = parts = target_parts(info.name)
             try:
-                with _folder(root, above) as folder:
+                with _folder(root, parents) as folder:
                     if info.isdir():
                         os.mkdir(name, 0o700, dir_fd=folder)
                         folders.append((parts, info))
@@ -104,7 +99,7 @@ def write_tree(path: Path, members: Iterable[Member], on_skipped: Callable[[byte
                         os.symlink(raw_of(info.linkname), name, dir_fd=folder)
                         _set_owner_and_time(name, info, dir_fd=folder, follow_symlinks=False)
                     elif info.islnk():
-                        if not _link(root, place(info.linkname), folder, name):
+                        if not _link(root, target_parts(info.linkname), folder, name):
                             on_skipped(raw_of(info.name))
                     else:
                         on_skipped(raw_of(info.name))
@@ -113,7 +108,7 @@ def write_tree(path: Path, members: Iterable[Member], on_skipped: Callable[[byte
                     f"{shown(raw_of(info.name))[:300]} cannot be written: {error.strerror}. The file system is"
                     " damaged, or the target is case-insensitive; --tar keeps all names"
                 ) from None
-        # The top is last: until then no other user can enter.
+        # The top directory gets its mode last, so that no other user can enter before then.
         for parts, info in reversed(folders):
             with _folder(root, parts) as folder:
                 _describe(folder, info)
@@ -129,22 +124,22 @@ def _opened(descriptor: int) -> Iterator[int]:
 
 @contextmanager
 def _folder(root: int, parts: Sequence[bytes]) -> Iterator[int]:
-    """Raises NotADirectoryError at a link."""
+    """Yield a descriptor of the directory `parts` below `root`. Raises NotADirectoryError at a symbolic link."""
     descriptor = os.dup(root)
     try:
         for part in parts:
-            descriptor, above = os.open(part, _FOLDER, dir_fd=descriptor), descriptor
-            os.close(above)
+            descriptor, parent = os.open(part, _FOLDER, dir_fd=descriptor), descriptor
+            os.close(parent)
         yield descriptor
     finally:
         os.close(descriptor)
 
 
 def _link(root: int, source: Sequence[bytes], folder: int, name: bytes) -> bool:
-    """Returns False for a link to what was left out."""
-    with _folder(root, source[:-1]) as above:
+    """Link `name` in `folder` to `source` below `root`. Return False if the source is missing, as it was skipped."""
+    with _folder(root, source[:-1]) as parent:
         try:
-            os.link(source[-1], name, src_dir_fd=above, dst_dir_fd=folder, follow_symlinks=False)
+            os.link(source[-1], name, src_dir_fd=parent, dst_dir_fd=folder, follow_symlinks=False)
         except FileNotFoundError:
             return False
     return True
@@ -164,7 +159,7 @@ def _write_regular(folder: int, name: bytes, info: tarfile.TarInfo, content: Ite
 
 
 def _with_data(piece: bytes, offset: int) -> Iterator[tuple[int, int]]:
-    """Yield the ranges of a piece at this offset of its file, without the blocks that are zeros."""
+    """Yield the ranges of `piece` without all-zero blocks. `offset`, its position in the file, aligns the blocks."""
     if _ZEROS.startswith(piece):
         return
     start = None
@@ -180,18 +175,18 @@ def _with_data(piece: bytes, offset: int) -> Iterator[tuple[int, int]]:
 def _describe(descriptor: int, info: tarfile.TarInfo) -> None:
     for name, value in attributes_of(info).items():
         if name.startswith(b"user.") and hasattr(os, "setxattr"):
-            with suppress(OSError):  # the target's file system may have none
+            with suppress(OSError):  # the target file system may not support extended attributes
                 os.setxattr(descriptor, name, value)
     _set_owner_and_time(descriptor, info)
-    with suppress(PermissionError):  # FAT
+    with suppress(PermissionError):  # FAT has no modes
         os.fchmod(descriptor, info.mode & 0o1777)
 
 
 def _set_owner_and_time(
-    what: int | bytes, info: tarfile.TarInfo, *, dir_fd: int | None = None, follow_symlinks: bool = True
+    file: int | bytes, info: tarfile.TarInfo, *, dir_fd: int | None = None, follow_symlinks: bool = True
 ) -> None:
     if os.geteuid() == 0:
-        with suppress(OSError, OverflowError):  # root of a container may not have these ids
-            os.chown(what, info.uid, info.gid, dir_fd=dir_fd, follow_symlinks=follow_symlinks)
+        with suppress(OSError, OverflowError):  # these IDs may not be mapped in a container
+            os.chown(file, info.uid, info.gid, dir_fd=dir_fd, follow_symlinks=follow_symlinks)
     with suppress(OSError, ArithmeticError, ValueError):
-        os.utime(what, ns=(modified_ns(info),) * 2, dir_fd=dir_fd, follow_symlinks=follow_symlinks)
+        os.utime(file, ns=(modified_ns(info),) * 2, dir_fd=dir_fd, follow_symlinks=follow_symlinks)

@@ -1,7 +1,7 @@
-"""The file systems of a backup and their files. Paths and names are bytes, as Linux has them.
+"""Reads the file systems of a backup and their files. Paths and names are bytes, as in Linux.
 
-A kernel hides some I/O errors: it skips the block of a folder that it cannot read, and tar fills a file up with zeros.
-So whatever was read while the disk had an error counts as failed.
+The guest hides some I/O errors: the kernel skips an unreadable directory block, and tar pads a file with zeros.
+Therefore every operation during which the disk had an error counts as failed.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ KVM_START_SECONDS = 60.0
 EMULATED_START_SECONDS = 600.0
 ENCRYPTED = ("crypto_LUKS", "BitLocker")
 NO_FILES = ("", "swap", "LVM2_member", "linux_raid_member", "zfs_member", "ceph_bluestore", *ENCRYPTED)
-"""What blkid says of a device that cannot be mounted."""
+"""The types that blkid reports for devices that cannot be mounted."""
 INSTEAD = "Restore the volume, and open it in a server"
 _ATTRIBUTE = re.compile(rb"^\s*attrname: (user\..*)$", re.MULTILINE)
 _FIELD = re.compile(rb"^\s*st_(\w+): (-?\d+)$", re.MULTILINE)
@@ -69,7 +69,7 @@ class FileSystem:
 
     @property
     def caveat(self) -> str:
-        """What the reader of its files must know; mostly nothing."""
+        """A warning for users who read files from this file system, or ""."""
         if self.type != "ntfs":
             return ""
         return (
@@ -90,7 +90,7 @@ class File:
     gid: int
     modified_ns: int
     target: bytes | None = None
-    """Of a symbolic link."""
+    """The target of a symbolic link."""
 
     @property
     def kind(self) -> str:
@@ -101,11 +101,11 @@ class File:
 
 @contextmanager
 def opened(bank: StoredBank, reader: BackupReader) -> Iterator[Volume]:
-    """Start the virtual machine, which takes seconds with KVM, and half a minute without. Raises InvalidSpec
-    (GuestfishMissing), Unsupported (FileSystemEncrypted), GuestfishError, and what `served` raises."""
-    about = reader.manifest.description
-    if about.encryption is not None or about.content_format == "luks":
-        raise Unsupported(f"backup {about.backup_id} is a LUKS container. {INSTEAD}", reason="FileSystemEncrypted")
+    """Open a backup in a libguestfs virtual machine, which starts in seconds with KVM and half a minute without. Raises
+    InvalidSpec (GuestfishMissing), Unsupported (FileSystemEncrypted), GuestfishError, and as `serve_backup`."""
+    backup = reader.manifest.description
+    if backup.encryption is not None or backup.content_format == "luks":
+        raise Unsupported(f"backup {backup.backup_id} is a LUKS container. {INSTEAD}", reason="FileSystemEncrypted")
     require_program()
     with ExitStack() as stack:
         folder, errors = stack.enter_context(private_folder()), list[CinderbankError]()
@@ -127,7 +127,7 @@ def opened(bank: StoredBank, reader: BackupReader) -> Iterator[Volume]:
 
 
 def _started(folder: Path, errors: Sequence[CinderbankError]) -> Guestfish:
-    """On some hosts, mostly with nested virtualization, KVM can be opened but its guest hangs or crashes."""
+    """Launch with KVM, or else with emulation: KVM guests hang or crash on some hosts, mostly nested ones."""
     if os.access(KVM_DEVICE, os.R_OK | os.W_OK) and "force_tcg" not in os.environ.get(
         "LIBGUESTFS_BACKEND_SETTINGS", ""
     ):
@@ -145,32 +145,32 @@ def _started(folder: Path, errors: Sequence[CinderbankError]) -> Guestfish:
 
 
 def _launch(folder: Path, within_seconds: float, *, emulates: bool) -> Guestfish:
-    """Leaves no process behind if it raises."""
+    """Start guestfish and its virtual machine on the NBD socket in `folder`. An error leaves no process behind."""
     with ExitStack() as stack:
         fish = stack.enter_context(closing(Guestfish(folder, emulates=emulates)))
-        ask = partial(fish.ask, silence_seconds=within_seconds)
-        ask("set-memsize", str(MEMORY_MIB))
+        send = partial(fish.ask, silence_seconds=within_seconds)
+        send("set-memsize", str(MEMORY_MIB))
         # readonly puts an overlay on the disk, into which the journal is replayed.
         server = b"server:" + as_list([b"unix:" + bytes(folder / "disk")])
-        ask("add-drive", "", "format:raw", "protocol:nbd", server, "readonly:true")
-        ask("run")
+        send("add-drive", "", "format:raw", "protocol:nbd", server, "readonly:true")
+        send("run")
         stack.pop_all()
         return fish
 
 
 class Volume:
-    """NOT thread-safe. Each method raises GuestfishError, and the error of the bank if the disk had one meanwhile."""
+    """A backup opened in libguestfs. Not thread-safe. Methods raise GuestfishError, or the cause of a disk error."""
 
     def __init__(self, fish: Guestfish, errors: list[CinderbankError]) -> None:
         self._fish, self._errors = fish, errors
         self.mounted: FileSystem | None = None
         self.file_systems = self._look()
-        # A search for file systems also reads the ends of devices, where a loss may not matter.
+        # The scan also reads the ends of devices, where lost data may not matter, so its error is not raised yet.
         self._doubt = next(iter(errors), None)
 
     @property
     def is_usable(self) -> bool:
-        """False after the virtual machine has ended, or a stream of members was left before its end."""
+        """False once the virtual machine has exited, or a stream from `members` was not read to its end."""
         return self._fish.is_usable
 
     def _look(self) -> list[FileSystem]:
@@ -190,6 +190,7 @@ class Volume:
 
     @contextmanager
     def _reading(self) -> Iterator[None]:
+        """Raise the first error that the NBD disk has during the block, even if the guest has hidden it."""
         self._errors.clear()
         try:
             yield
@@ -205,7 +206,7 @@ class Volume:
         chosen = self._choose(name)
         if chosen != self.mounted:
             self.mounted = None
-            # The top of btrfs has all its subvolumes as folders.
+            # Subvolume 5 is the top level of btrfs, which shows all subvolumes as directories.
             options = "ro,subvolid=5" if chosen.type == "btrfs" else "ro"
             try:
                 with self._reading():
@@ -221,28 +222,28 @@ class Volume:
         return chosen
 
     def _choose(self, name: str | None) -> FileSystem:
-        known = ", ".join(map(str, self.file_systems))
-        among = [it for it in self.file_systems if name is None or name.removeprefix("/dev/") == it.name]
-        among = among or [each for each in self.file_systems if each.label == name]
-        if name is None and len(among) > 1 and self._doubt is not None:
-            why = f"{self._doubt.message}. So a file system may be missing among {known}; choose one by its name"
-            raise type(self._doubt)(why, reason=self._doubt.reason)
-        if usable := [each for each in among if each.has_files]:
+        listed = ", ".join(map(str, self.file_systems))
+        matches = [it for it in self.file_systems if name is None or name.removeprefix("/dev/") == it.name]
+        matches = matches or [each for each in self.file_systems if each.label == name]
+        if name is None and len(matches) > 1 and self._doubt is not None:
+            message = f"{self._doubt.message}. So a file system may be missing among {listed}; choose one by its name"
+            raise type(self._doubt)(message, reason=self._doubt.reason)
+        if usable := [each for each in matches if each.has_files]:
             return max(usable, key=lambda each: each.size_bytes)
         if self._doubt is not None:
             raise self._doubt
-        if name is not None and not among:
-            raise SourceGone(f"the volume has no file system {name!r}; it has {known}", reason="FileSystemNotFound")
-        if any(each.type in ENCRYPTED for each in among):
-            raise Unsupported(f"the file system is encrypted: {known}. {INSTEAD}", reason="FileSystemEncrypted")
+        if name is not None and not matches:
+            raise SourceGone(f"the volume has no file system {name!r}; it has {listed}", reason="FileSystemNotFound")
+        if any(each.type in ENCRYPTED for each in matches):
+            raise Unsupported(f"the file system is encrypted: {listed}. {INSTEAD}", reason="FileSystemEncrypted")
         raise Unsupported(
-            f"no file system was recognized: {known}. The volume is empty, is used raw, or is one of several in a RAID"
+            f"no file system was recognized: {listed}. The volume is empty, is used raw, or is one of several in a RAID"
             " or volume group. `cinderbank bank serve` and `bank export` provide its raw data",
             reason="FileSystemUnknown",
         )
 
     def _real(self, path: bytes) -> bytes:
-        """Follow links as the server would, within the file system. tar would follow them out of it."""
+        """Resolve symbolic links within the mounted file system, as its server would. tar would follow them out."""
         try:
             return self._fish.ask("realpath", join(b"/", path)).removesuffix(b"\n")
         except CommandFailed as error:
@@ -270,13 +271,13 @@ class Volume:
             return join(folder, name), found[0]
 
     def names(self, path: bytes) -> tuple[bytes, list[bytes]]:
-        """Return the real path of a folder, and its names in order. Raises as `find`."""
+        """Return the real path of a directory, and the sorted names of its entries. Raises as `find`."""
         with self._reading():
             folder = self._real(path)
             return folder, sorted(set(self._fish.ask("ls0", folder, "-").split(b"\0")) - {b"", b".", b".."})
 
     def files(self, folder: bytes, names: Sequence[bytes]) -> list[File]:
-        """Return these files of a folder that `names` has returned."""
+        """Return the metadata of directory entries. `folder` and `names` come from the method `names`."""
         with self._reading():
             found = list(self._files(folder, names))
             if len(found) != len(names):
@@ -284,18 +285,18 @@ class Volume:
             return found
 
     def _files(self, folder: bytes, names: Sequence[bytes]) -> Iterator[File]:
-        """Leaves out those that do not exist."""
-        for some in _batches(names, MOST_LINE_BYTES - len(quoted(folder)) - 100):
+        """Yield the metadata of the named entries of `folder`, skipping those that do not exist."""
+        for batch in _batches(names, MOST_LINE_BYTES - len(quoted(folder)) - 100):
             try:
-                if len(some) == 1:
-                    records = [self._fish.ask("lstatns", join(folder, some[0]))]
+                if len(batch) == 1:
+                    records = [self._fish.ask("lstatns", join(folder, batch[0]))]
                 else:
-                    records = self._fish.ask("lstatnslist", folder, as_list(some)).split(b"}")
+                    records = self._fish.ask("lstatnslist", folder, as_list(batch)).split(b"}")
             except CommandFailed as error:
                 if _is_absent(error):
                     continue
                 raise
-            for name, record in zip(some, records, strict=False):
+            for name, record in zip(batch, records, strict=False):
                 fields = {key.decode(): int(value) for key, value in _FIELD.findall(record)}
                 if fields.get("ino", -1) == -1:
                     continue
@@ -305,14 +306,14 @@ class Volume:
                 yield File(name, fields["mode"], fields["size"], fields["uid"], fields["gid"], modified_ns, target)
 
     def used_bytes(self, path: bytes, file: File) -> int:
-        """An estimate of what `members` yields."""
+        """Estimate how many bytes of content `members` yields for this path."""
         with self._reading():
             return 1024 * int(self._fish.ask("du", path)) if file.kind == "folder" else file.size_bytes
 
     def members(self, path: bytes, file: File, top: bytes) -> Iterator[Member]:
-        """Yield what `find` has returned, under the name `top`, and all below it. Read the content of each before the
-        next. NOTHING of it is to be trusted before the end: an error may come only then. Raises Unsupported
-        (FileNotRegular) for a device, FIFO or socket."""
+        """Yield a result of `find` and everything below it as tar members, under the name `top`. Read each member's
+        content before the next member, and trust nothing until the end, because an error may be raised only then.
+        Raises Unsupported (FileNotRegular) for a device, FIFO or socket."""
         with self._reading():
             if file.kind == "folder":
                 yield from self._tree(path, top)
@@ -335,7 +336,7 @@ class Volume:
             yield Member(info, self._content(path, file.size_bytes))
 
     def _attributes(self, path: bytes) -> dict[str, str]:
-        """Return those of `user.`, as tar has them. The list itself shows their values only for people."""
+        """Return a file's `user.` attributes as pax headers. Values are read singly, as `lgetxattrs` escapes them."""
         found = {}
         with suppress(CommandFailed):  # FAT has none
             for name in _ATTRIBUTE.findall(self._fish.ask("lgetxattrs", path)):
@@ -343,7 +344,7 @@ class Volume:
         return found
 
     def _content(self, path: bytes, size_bytes: int) -> Iterator[bytes]:
-        """The last byte comes only when all is known to be right, so that a reader who knows the size notices an error."""
+        """Yield a file's content. The last byte waits for all checks, so that any error shows as a short file."""
         count, last = 0, b""
         with self._reading():
             # Without the dot a path below /dev/ would mean a device of the virtual machine.
@@ -357,18 +358,19 @@ class Volume:
         yield last
 
     def _tree(self, path: bytes, top: bytes) -> Iterator[Member]:
+        """Yield the directory `path` and everything below it as tar members, under the name `top`."""
         if b"\n" in path:  # libguestfs passes it through a shell, which drops that byte and finds another folder
             raise GuestfishError(f"{shown(path)} has a line feed; fetch a parent directory, or its files one by one")
         options = (f"{each}:true" for each in ("numericowner", "xattrs", "acls", "selinux"))
         stream = self._fish.stream("tar-out", path, "-", *options)
 
-        def renamed(name: str) -> str:
+        def rebase(name: str) -> str:
             return name_of(join(top, raw_of(name).removeprefix(b".").removeprefix(b"/")).rstrip(b"/"))
 
-        def content(file: IO[bytes]) -> Iterator[bytes]:
+        def read_content(file: IO[bytes]) -> Iterator[bytes]:
             with self._reading_tar(stream):
                 for piece in iter(partial(file.read, PIECE_BYTES), b""):
-                    if self._errors:  # before the zeros that tar has put in its place
+                    if self._errors:  # fail before yielding the zeros that tar substitutes
                         raise self._errors[0]
                     yield piece
 
@@ -377,11 +379,11 @@ class Volume:
             tarfile.open(fileobj=_Reader(stream), mode="r|", encoding="utf-8", bufsize=1 << 16) as tar,
         ):
             while (info := tar.next()) is not None:
-                vars(tar)["members"].clear()  # it would keep one for each file
+                vars(tar)["members"].clear()  # tarfile would keep every member in memory
                 file = tar.extractfile(info) if info.isreg() else None
-                info.name, info.linkname = renamed(info.name), renamed(info.linkname) if info.islnk() else info.linkname
-                yield Member(info, iter(()) if file is None else content(file))
-        for _ in stream:  # tar tells of an error at its end
+                info.name, info.linkname = rebase(info.name), rebase(info.linkname) if info.islnk() else info.linkname
+                yield Member(info, iter(()) if file is None else read_content(file))
+        for _ in stream:  # tar reports errors only at the end of the stream
             pass
 
     @contextmanager
@@ -389,14 +391,14 @@ class Volume:
         try:
             yield
         except (tarfile.TarError, GuestfishError) as error:
-            for _ in stream:  # its own error says more
+            for _ in stream:  # raises the error of guestfish, which is more specific
                 pass
-            own = error if isinstance(error, GuestfishError) else GuestfishError(str(error))
-            raise self._errors[0] if self._errors else own from None
+            tar_error = error if isinstance(error, GuestfishError) else GuestfishError(str(error))
+            raise self._errors[0] if self._errors else tar_error from None
 
 
 def top_name(path: bytes, otherwise: str) -> bytes:
-    """Return the name under which a path that `find` has returned is written."""
+    """Return the name under which a path from `find` is saved: its last component, or `otherwise` for the root."""
     return basename(path) or otherwise.encode()
 
 
@@ -405,26 +407,24 @@ def _is_absent(error: CommandFailed) -> bool:
     return error.message.endswith(("No such file or directory", "Not a directory", "symbolic links", "name too long"))
 
 
-def _batches(names: Sequence[bytes], most_bytes: int) -> Iterator[list[bytes]]:
-    """Yield the names in order, as lists that fit a line. One that no list can hold comes alone."""
-    some, length = list[bytes](), 0
+def _batches(names: Sequence[bytes], max_bytes: int) -> Iterator[list[bytes]]:
+    """Yield the names in order, in batches that fit a guestfish command. A name that fits no list comes alone."""
+    batch, length = list[bytes](), 0
     for name in names:
-        needs = most_bytes + 1 if name.endswith(b"\\") else len(quoted(as_list([name])))
-        if some and length + needs > most_bytes:
-            yield some
-            some, length = [], 0
-        some.append(name)
-        length += needs
-    if some:
-        yield some
+        name_bytes = max_bytes + 1 if name.endswith(b"\\") else len(quoted(as_list([name])))
+        if batch and length + name_bytes > max_bytes:
+            yield batch
+            batch, length = [], 0
+        batch.append(name)
+        length += name_bytes
+    if batch:
+        yield batch
 
 
 class _Reader(io.RawIOBase):
-    """A stream of pieces as a file."""
-
     def __init__(self, pieces: Iterator[bytes]) -> None:
         self._pieces = filter(None, pieces)
 
     def read(self, size: int = -1) -> bytes:
-        """May return more than was asked for, which the stream of tarfile allows."""
+        """Return the next piece. It may be longer than `size`, which the stream mode of `tarfile` allows."""
         return next(self._pieces, b"")

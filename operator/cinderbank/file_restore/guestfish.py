@@ -1,7 +1,5 @@
-"""Runs guestfish, the shell of libguestfs, as a child, and sends it one command at a time.
-
-All output comes through its stdout, and ends with a random mark that no file can contain by design. Names are bytes.
-"""
+"""Runs guestfish, the shell of libguestfs, as a child process, and sends it one command at a time. All output comes
+through stdout, and ends with a random marker that the author of a file cannot predict. Names are bytes."""
 
 from __future__ import annotations
 
@@ -23,32 +21,31 @@ PROGRAM = "guestfish"
 MOST_LINE_BYTES = 8000
 """guestfish cuts longer lines, and takes the rest for the next command."""
 MOST_ANSWER_BYTES = 256 << 20
-"""Of a command that is not streamed: the names of a folder with millions of files."""
+"""The limit for output that is not streamed. It fits the names of a directory with millions of files."""
 EXIT_SECONDS = 3.0
-"""Then it is killed."""
 END_SECONDS = 10.0
 _PRIVATE = ("AWS_", "MINIO_", "OS_", "KUBE", "LIBGUESTFS_DEBUG", "LIBGUESTFS_TRACE")
-"""Variables that may hold secrets, or would fill stderr."""
+"""Prefixes of the environment variables that may hold secrets, or would fill stderr."""
 _MAY_CHATTER = ("set-memsize", "add-drive", "run")
 _PING = "ping-daemon"
 _ERROR = re.compile(r"(?:\*stdin\*:\d+: )?libguestfs: error: ")
 _ADVICE = re.compile(r"Do:\s+export LIBGUESTFS_DEBUG.{0,500}?mailing list\.", re.DOTALL)
-"""Of no use, as that variable is not passed on, and so long that it would crowd out the cause."""
+"""Removed from errors: LIBGUESTFS_DEBUG is not passed on, and the long advice would crowd out the cause."""
 _SPECIAL = re.compile(rb'[\x00-\x1f\x7f"\\]')
 
 
 class GuestfishError(ResourceFailed):
-    """The message is that of libguestfs."""
+    """A failure to read files through libguestfs, usually with its message."""
 
     default_reason = "FilesUnreadable"
 
 
 class CommandFailed(GuestfishError):
-    """The virtual machine still answers. Only this error says something about the volume."""
+    """A command failed, but the virtual machine still responds. Only this error says something about the volume."""
 
 
 def require_program() -> str:
-    """Raises InvalidSpec (GuestfishMissing), which says what to install."""
+    """Return the path of guestfish. Raises InvalidSpec (GuestfishMissing), which says what to install."""
     if found := shutil.which(PROGRAM):
         return found
     raise InvalidSpec(
@@ -60,12 +57,12 @@ def require_program() -> str:
 
 
 def quoted(word: bytes) -> bytes:
-    """Return a word as guestfish reads it, whatever it contains."""
+    """Quote and escape arbitrary bytes as one guestfish argument."""
     return b'"' + _SPECIAL.sub(lambda found: b"\\x%02x" % found[0][0], word) + b'"'
 
 
 def as_list(words: Iterable[bytes]) -> bytes:
-    """Return the one argument that stands for a list of words. None of them may end with a backslash."""
+    """Encode words as one guestfish list argument. No word may end with a backslash."""
     return b" ".join(b"'" + each.replace(b"'", b"\\'") + b"'" for each in words)
 
 
@@ -76,40 +73,41 @@ def _has_output(pipe: IO[bytes], within_seconds: float) -> bool:
 
 
 class Guestfish:
-    """NOT thread-safe, except for `close`, which also ends a command that is running."""
+    """A guestfish process. Not thread-safe, except for `close`, which also aborts a running command."""
 
     def __init__(self, folder: Path, *, emulates: bool = False) -> None:
-        """`folder` is private, and gets all temporary files. With `emulates`, qemu does not use KVM. Raises InvalidSpec (GuestfishMissing)."""
+        """Start guestfish with its temporary files in the private `folder`. With `emulates`, qemu does not use KVM.
+        Raises InvalidSpec (GuestfishMissing)."""
         inherited = {name: value for name, value in os.environ.items() if not name.startswith(_PRIVATE)}
         # libvirt would run qemu as another user, who cannot open our socket.
-        own = {
+        overrides = {
             "LIBGUESTFS_BACKEND": "direct",
             "LIBGUESTFS_TMPDIR": str(folder),
             "XDG_RUNTIME_DIR": str(folder),
             "LC_ALL": "C",
         }
         if emulates:
-            own["LIBGUESTFS_BACKEND_SETTINGS"] = "force_tcg"
+            overrides["LIBGUESTFS_BACKEND_SETTINGS"] = "force_tcg"
         program, self._errors = require_program(), folder / "guestfish.errors"
-        self._errors.unlink(missing_ok=True)  # it may be that of an earlier attempt
+        self._errors.unlink(missing_ok=True)  # may remain from an earlier attempt
         with self._errors.open("ab") as errors:
             self._process = subprocess.Popen(
                 [program, "--ro"],
                 stdin=subprocess.PIPE,
                 stdout=subprocess.PIPE,
                 stderr=errors,
-                env=inherited | own,
-                start_new_session=True,  # Ctrl-C is ours
+                env=inherited | overrides,
+                start_new_session=True,  # so that Ctrl-C does not reach the child
                 bufsize=0,
             )
         self._is_busy = False
         self._handled_bytes = 0
-        """Of stderr: what belongs to finished commands. It may write at any time, also before the first one."""
+        """How much of stderr is handled. guestfish may write to it at any time, even before the first command."""
         self._cause_of_end = ""
 
     @property
     def is_usable(self) -> bool:
-        """False once it or its virtual machine has ended, or the output of a command was not read to its end."""
+        """False once guestfish or its virtual machine has exited, or a command's output was not read to its end."""
         return self._is_listening and not self._cause_of_end
 
     @property
@@ -117,15 +115,15 @@ class Guestfish:
         return not self._is_busy and self._process.poll() is None
 
     def close(self) -> None:
-        """End it and its virtual machine. Idempotent."""
+        """Stop guestfish and its virtual machine. Idempotent."""
         process = self._process
         if self._is_listening and process.stdin is not None:
-            # For root it keeps its sockets in /tmp, whatever it is told, and removes them only if it ends by itself.
+            # As root, guestfish always keeps its sockets in /tmp, and removes them only on a clean exit.
             with suppress(OSError, ValueError, subprocess.TimeoutExpired):
                 process.stdin.write(b"-set-autosync false\nexit\n")
                 process.wait(EXIT_SECONDS)
         if process.returncode is None:
-            with suppress(ProcessLookupError):  # all that it has written is thrown away anyway
+            with suppress(ProcessLookupError):  # killing is safe, because its writes are discarded anyway
                 os.killpg(process.pid, signal.SIGKILL)
             process.wait(END_SECONDS)
         for pipe in (process.stdin, process.stdout):
@@ -133,68 +131,69 @@ class Guestfish:
                 pipe.close()
 
     def ask(self, command: str, *arguments: bytes | str, silence_seconds: float | None = None) -> bytes:
-        """Return the whole output of a command. Raises as `stream`."""
-        found = bytearray()
+        """Run a guestfish command and return all its output. Raises as `stream`."""
+        output = bytearray()
         for piece in self.stream(command, *arguments, silence_seconds=silence_seconds):
-            found += piece
-            if len(found) > MOST_ANSWER_BYTES:
+            output += piece
+            if len(output) > MOST_ANSWER_BYTES:
                 raise GuestfishError(f"{command}: the answer has more than {MOST_ANSWER_BYTES >> 20} MiB")
-        return bytes(found)
+        return bytes(output)
 
     def stream(self, command: str, *arguments: bytes | str, silence_seconds: float | None = None) -> Iterator[bytes]:
         """Yield the output of a command; `-` as a file name means that output. Raises CommandFailed at its end, and
         GuestfishError (GuestfishFailed) if no further command can work, as after `silence_seconds` without output."""
         words = [each if isinstance(each, bytes) else os.fsencode(each) for each in arguments]
         # With the dash an error does not end guestfish.
-        line, mark = b" ".join([b"-" + command.encode(), *map(quoted, words)]), secrets.token_hex(16).encode()
+        line, marker = b" ".join([b"-" + command.encode(), *map(quoted, words)]), secrets.token_hex(16).encode()
         if len(line) > MOST_LINE_BYTES or any(b"\0" in each for each in words):
             raise InvalidSpec("the path is too long, or has a NUL; use a parent directory")
         if not self.is_usable:
             raise self._ended(self._take_stderr())
         stdin, stdout = self._process.stdin, self._process.stdout
         assert stdin is not None and stdout is not None
-        self._is_busy, end, held = True, mark + b"\n", b""
+        self._is_busy, end, pending = True, marker + b"\n", b""
         try:
-            said_before_bytes = self._errors.stat().st_size
-            stdin.write(b"%s\necho %s\n" % (line, mark))
-            while not held.endswith(end):
-                if len(held) > len(end):
-                    yield held[: -len(end)]
+            stderr_offset = self._errors.stat().st_size
+            stdin.write(b"%s\necho %s\n" % (line, marker))
+            while not pending.endswith(end):
+                if len(pending) > len(end):
+                    yield pending[: -len(end)]
                 if silence_seconds is not None and not _has_output(stdout, silence_seconds):
                     raise self._ended(f"the virtual machine did not answer within {silence_seconds:g} seconds")
                 if not (piece := stdout.read(1 << 20)):
                     raise BrokenPipeError
-                held = held[-len(end) :] + piece
+                pending = pending[-len(end) :] + piece
         except (BrokenPipeError, FileNotFoundError, ValueError):  # the last two after `close`
             raise self._ended(self._take_stderr()) from None
-        # What it said before this command can only be the cause of an end.
-        self._is_busy, self._handled_bytes = False, said_before_bytes
-        # What starts a virtual machine may chatter. All other commands are silent unless they fail.
-        if said := self._take_stderr(only_errors=command in _MAY_CHATTER):
-            raise CommandFailed(said) if command == _PING or self._machine_answers() else self._ended(said)
-        if rest := held[: -len(end)]:
+        # Skip stderr from before this command, which matters only if guestfish has exited.
+        self._is_busy, self._handled_bytes = False, stderr_offset
+        # The commands that start the virtual machine may print warnings. All others are silent unless they fail.
+        if message := self._take_stderr(only_errors=command in _MAY_CHATTER):
+            raise CommandFailed(message) if command == _PING or self._machine_answers() else self._ended(message)
+        if rest := pending[: -len(end)]:
             yield rest
 
     def _machine_answers(self) -> bool:
-        """guestfish outlives a qemu that was killed, and then fails each command."""
+        """Ping the virtual machine. guestfish outlives a killed qemu, and then fails every command."""
         try:
             self.ask(_PING)
         except GuestfishError:
             return False
         return True
 
-    def _ended(self, said: str) -> GuestfishError:
-        self._cause_of_end = said or self._cause_of_end or "guestfish has ended"
+    def _ended(self, message: str) -> GuestfishError:
+        """Mark this process as unusable, and return the error to raise."""
+        self._cause_of_end = message or self._cause_of_end or "guestfish has ended"
         return GuestfishError(self._cause_of_end, reason="GuestfishFailed")
 
     def _take_stderr(self, *, only_errors: bool = False) -> str:
-        """Return what it has written to stderr since the last call, without its prefixes."""
+        """Return the unhandled part of stderr, cleaned and shortened. With `only_errors`, "" unless it has an error."""
         with suppress(FileNotFoundError), self._errors.open("rb") as file:
             from_bytes, self._handled_bytes = self._handled_bytes, file.seek(0, os.SEEK_END)
             file.seek(from_bytes)
             text = file.read(min(self._handled_bytes - from_bytes, 1 << 20)).decode(errors="replace")
             if only_errors and not _ERROR.search(text):
                 return ""
-            said = " ".join(_ERROR.sub("", _ADVICE.sub("", text)).split())
-            return said if len(said) <= 600 else f"{said[:300]} ... {said[-300:]}"
+            message = " ".join(_ERROR.sub("", _ADVICE.sub("", text)).split())
+            return message if len(message) <= 600 else f"{message[:300]} ... {message[-300:]}"
         return ""

@@ -1,6 +1,6 @@
-"""Hands new S3 keys to a running job: its runner changes the job file, and the job reads it again when it is refused.
+"""Renews the S3 keys of a running job: its runner updates the job file, which the job rereads if its keys fail.
 
-Only stored keys change, and only for a bank at the same place. Everything else stays as the job has started.
+Only stored keys change, and only for a bank at the same location. The job keeps all its other settings.
 """
 
 from __future__ import annotations
@@ -13,8 +13,8 @@ from cinderbank.jobs.job import Job, JobAccess, load
 from cinderbank.stores.s3.signed_http import S3Credentials
 
 PATIENCE_SECONDS = 180.0
-"""How long a job of the operator waits for new keys: a minute until the next tick of a check or a copy, and up to two
-until the kubelet has the changed Secret."""
+"""How long a job of the operator waits for new keys: a minute until the next reconciliation of a check or a copy, and
+up to two until the kubelet has the changed Secret."""
 _FIELDS = ("bank", "target")
 
 
@@ -22,18 +22,18 @@ def new_keys(old: JobAccess, new: JobAccess) -> dict[int, S3Credentials]:
     """Return the keys of `new` that replace those of `old`, by the position in `banks`."""
     pairs = zip(old.banks, new.banks, old.places, new.places, strict=False)
     return {
-        position: now.credentials
-        for position, (was, now, old_place, new_place) in enumerate(pairs)
-        if isinstance(was.credentials, S3Credentials) and isinstance(now.credentials, S3Credentials)
-        if old_place == new_place and was.credentials != now.credentials
+        position: new_bank.credentials
+        for position, (old_bank, new_bank, old_place, new_place) in enumerate(pairs)
+        if isinstance(old_bank.credentials, S3Credentials) and isinstance(new_bank.credentials, S3Credentials)
+        if old_place == new_place and old_bank.credentials != new_bank.credentials
     }
 
 
 def renewed_file(content: bytes, access: JobAccess) -> bytes | None:
-    """Return the job file with the keys of `access`; None if it has them. Raises ValueError if it is no job file."""
+    """Return the job file with the S3 keys of `access`, or None if it has them. Raises ValueError if it is invalid."""
     if not (keys := new_keys(Job.model_validate_json(content).access, access)):
         return None
-    # Not written from the model: a job of an earlier version would refuse the fields that it does not know.
+    # Edit the JSON, not the model: a job of an earlier release would reject fields that it does not know.
     file = json.loads(content)
     for position, each in keys.items():
         file["access"][_FIELDS[position]]["credentials"] = asdict(each)

@@ -1,4 +1,4 @@
-"""Keeps the heap of a job from growing by the gaps between its chunks.
+"""Limits the memory that a job loses to heap fragmentation.
 
 The plain, compressed and encrypted forms of a chunk differ in size, so glibc's malloc often cannot put one where
 another was. With many chunks in flight the heap then grows for as long as the job runs.
@@ -14,14 +14,14 @@ import time
 from pathlib import Path
 
 LARGE_BYTES = 290 << 20
-"""Only a job with a distant store or with many packs gets there. Below it, reusing the heap saves CPU."""
+"""Only a job with a distant object store or many packs uses this much. Below it, reusing the heap saves CPU."""
 MAPPED_FROM_BYTES = 1 << 20
 LOOK_SECONDS = 0.25
 _M_MMAP_THRESHOLD = -3
 
 
 def watch() -> None:
-    """Calls `shrink_if_large` until the process ends. Does nothing without glibc."""
+    """Start a thread that calls `shrink_if_large` until the process ends. Do nothing without glibc."""
     if sys.platform == "linux" and hasattr(libc := ctypes.CDLL(None), "gnu_get_libc_version"):
         threading.Thread(target=_watch, args=(libc,), name="heap", daemon=True).start()
 
@@ -33,7 +33,7 @@ def _watch(libc: ctypes.CDLL) -> None:
 
 
 def shrink_if_large(libc: ctypes.CDLL) -> None:
-    """Returns the gaps to the kernel. From then on, a chunk that fits no gap gets pages of its own, which go with it."""
+    """Above the threshold, release free heap pages, and from then on mmap large blocks, so that `free` unmaps them."""
     if resident_bytes() > LARGE_BYTES:
         libc.malloc_trim(0)
         libc.mallopt(_M_MMAP_THRESHOLD, MAPPED_FROM_BYTES)

@@ -1,4 +1,4 @@
-"""What the operator tells a job, which is the job file, and what the job tells the operator, which are events.
+"""The protocol between the operator and a job: the job file as input, and events as output. Also the job slots.
 
 The job file contains everything, including secrets, so it is a file that only its owner can read, or a Kubernetes
 Secret. It is parsed strictly, because a Pod may run another version than the operator that wrote it.
@@ -6,7 +6,7 @@ Secret. It is parsed strictly, because a Pod may run another version than the op
 Events are JSON lines that the job writes to stdout:
 
     {"event":"progress",...}   the fields of a TransferProgress or CheckProgress, at most two a second
-    {"event":"result",...}     those of a TransferSucceeded, CheckEnded or CollectionEnded: the last line after success
+    {"event":"result",...}     those of a TransferSucceeded, CheckEnded or `CollectionEnded`: the last line after success
     {"event":"error",...}      those of a JobFailed: the last line after a failure
 
 Each line is complete by itself, so a reader that starts again, or reads only the last lines, gets the same result.
@@ -51,7 +51,7 @@ log = logging.getLogger(__name__)
 K = TypeVar("K", bound=Hashable)
 
 RETRY_SECONDS = 600.0
-"""An object that waits for a slot is notified of it. It also retries by itself, seldom: thousands may be waiting."""
+"""An object is notified when a slot is free. Its own retries are rare, because thousands may be waiting."""
 CLAIM_SECONDS = 30.0
 """How long a free slot is reserved for the object that was notified of it."""
 
@@ -72,7 +72,7 @@ class JobCloud:
 
 @dataclass(frozen=True, slots=True)
 class JobAccess:
-    """The access of a job."""
+    """The locations and credentials of the banks and the cloud that a job uses."""
 
     bank: BankConfig
     cloud: JobCloud | None = None
@@ -90,7 +90,7 @@ class JobAccess:
 
     @property
     def places(self) -> tuple[str, ...]:
-        """A hash of the location of each bank. It is the same in every operator: it leaves out names of local files."""
+        """A hash of each bank's location. It omits the names of local files, so it is the same in every operator."""
         return tuple(hashlib.sha256(bank.place.encode()).hexdigest()[:16] for bank in self.banks)
 
     def secrets(self) -> Iterator[str]:
@@ -107,7 +107,7 @@ class JobAccess:
 
 @dataclass(frozen=True, slots=True)
 class ObjectJobs:
-    """`ports.Jobs` of one object: the methods of a runner, bound to it."""
+    """Implements `ports.Jobs` with the methods of a runner, bound to one object."""
 
     observe: Callable[[], Any]
     start: Callable[[Any], None]
@@ -115,7 +115,7 @@ class ObjectJobs:
 
 
 def refuse_start(request: Request) -> None:
-    """`Jobs.start` of an object that has no access to its bank."""
+    """Raise Unavailable. This is the `Jobs.start` of an object that has no access to its bank."""
     raise Unavailable("no job is started while the BackupBank cannot be opened", reason="BankUnavailable")
 
 
@@ -127,7 +127,7 @@ class Slots(Generic[K]):
     """Decides which objects may start a job of one kind. The runner calls it under its lock.
 
     At most `slots` jobs of one namespace run at once, and `spare` more in all, so that no namespace can hold every slot.
-    A free slot goes to the namespace with the fewest jobs, then to the one whose last turn is longest ago, and there to
+    A free slot goes to the namespace with the fewest jobs, then to the one that was served least recently, and there to
     the object that has waited longest.
     """
 
@@ -141,16 +141,16 @@ class Slots(Generic[K]):
         self._turn_at: dict[Hashable, float] = {}
 
     def take(self, key: K, access: JobAccess, running: Running) -> None:
-        """Raises Unavailable (No...Slot) if the object must wait. It then keeps its position."""
+        """Take a slot, or raise Unavailable (No...Slot) if the object must wait. It then stays in the queue."""
         self.waiting[key] = access
         limit = self._reached_limit(key, running)
         if not limit and key in self._next(running):
             self.leave(key)
             return
         self._offered_at.pop(key, None)
-        line = [each for each in self.waiting if self._namespace_of(each) == self._namespace_of(key)]
-        why = f"{limit} are in use" if limit else "another object is ahead in the queue"
-        raise no_slot(self._kind, line.index(key) + 1, why)
+        queue = [each for each in self.waiting if self._namespace_of(each) == self._namespace_of(key)]
+        problem = f"{limit} are in use" if limit else "another object is ahead in the queue"
+        raise no_slot(self._kind, queue.index(key) + 1, problem)
 
     def leave(self, key: K) -> None:
         self._offered_at.pop(key, None)
@@ -167,21 +167,21 @@ class Slots(Generic[K]):
         return notified
 
     def _next(self, running: Running) -> list[K]:
-        """Return the waiting objects that may start now."""
-        held, ranks = Counter(namespace for namespace, _ in running), {}
+        """Return the waiting objects that may start a job now."""
+        counts, ranks = Counter(namespace for namespace, _ in running), {}
         for key in self.waiting:
             namespace = self._namespace_of(key)
-            held[namespace] += 1
-            ranks[key] = held[namespace], self._turn_at.get(namespace, 0.0)
-        taken, found = [*running], []
+            counts[namespace] += 1
+            ranks[key] = counts[namespace], self._turn_at.get(namespace, 0.0)
+        taken, eligible = [*running], []
         for key in sorted(ranks, key=lambda each: ranks[each]):
             if not self._reached_limit(key, taken):
                 taken.append((self._namespace_of(key), self.waiting[key].places))
-                found.append(key)
-        return found
+                eligible.append(key)
+        return eligible
 
     def _reached_limit(self, key: K, running: Running) -> str:
-        """Return which limit prevents one more job; empty if none does."""
+        """Describe the limit that prevents one more job of this object; empty if none does."""
         namespace, access = self._namespace_of(key), self.waiting[key]
         if sum(each == namespace for each, _ in running) >= self._slots:
             return f"all {self._slots} {self._kind.name} slots"
@@ -203,7 +203,7 @@ class Job(
     BaseModel, frozen=True, strict=True, extra="forbid", hide_input_in_errors=True,
     ser_json_bytes="base64", val_json_bytes="base64",
 ):  # fmt: skip
-    """One job. The strict rules also apply to the dataclasses inside."""
+    """The content of a job file. Strict validation also applies to the nested dataclasses."""
 
     request: Annotated[Request, Field(discriminator="kind")]
     access: JobAccess
@@ -220,20 +220,18 @@ def load(path: Path) -> Job:
     try:
         return Job.model_validate_json(path.read_bytes())
     except OSError as error:
-        why = f"not readable: {error.strerror}"
+        problem = f"not readable: {error.strerror}"
     except ValidationError as error:
         fault = error.errors(include_url=False, include_context=False, include_input=False)[0]
-        fields = (str(each) for each in fault["loc"] if each != "S3Location")  # a member of a union is no field
-        why = f"{'.'.join(fields)}: {fault['msg']}"
-    raise InvalidSpec(f"job file: {why}", reason="InvalidJob")
+        fields = (str(each) for each in fault["loc"] if each != "S3Location")  # a union member is not a field
+        problem = f"{'.'.join(fields)}: {fault['msg']}"
+    raise InvalidSpec(f"job file: {problem}", reason="InvalidJob")
 
-
-# Events.
 
 MAX_LINE_BYTES = 128 * 1024
 MAX_MESSAGE_CHARACTERS = 2000
 MAX_TERMINATION_MESSAGE_BYTES = 4096
-"""The kubelet keeps no more of a termination message."""
+"""The kubelet truncates a longer termination message."""
 
 Progress = TransferProgress | CheckProgress
 Result = TransferSucceeded | CheckEnded | CollectionEnded
@@ -241,43 +239,42 @@ Facts = JobRunning[Progress] | Result | JobFailed
 
 
 def tell(said: Progress | Result | JobFailed) -> None:
-    """Write one event. Lines of several threads are not mixed."""
+    """Write one event to stdout. Lines of several threads are not mixed."""
     sys.stdout.buffer.write(_line(_event(said)) + b"\n")
     sys.stdout.buffer.flush()
 
 
 def termination_message(said: Result | JobFailed) -> bytes:
-    """Return the event in at most MAX_TERMINATION_MESSAGE_BYTES. Its lists are samples of what was found: they are
-    shortened first, then texts."""
+    """Encode the final event within `MAX_TERMINATION_MESSAGE_BYTES`. Lists are only samples, so are cut first."""
     event = _event(said)
-    for entries in (64, 16, 4, 0):
+    for max_items in (64, 16, 4, 0):
         line = _line(event)
         if len(line) <= MAX_TERMINATION_MESSAGE_BYTES:
             break
-        event = _shorter(event, entries)
+        event = _shorter(event, max_items)
     return _line(event)
 
 
-def _shorter(value: Any, entries: int) -> Any:
+def _shorter(value: Any, max_items: int) -> Any:
     match value:
         case str():
-            return value[: max(100, 25 * entries)]  # ids and hashes are shorter than that
+            return value[: max(100, 25 * max_items)]  # ids and hashes are shorter than that
         case list() | tuple():
-            return [_shorter(each, entries) for each in value[:entries]]
+            return [_shorter(each, max_items) for each in value[:max_items]]
         case dict():
-            return {key: _shorter(each, entries) for key, each in value.items()}
+            return {key: _shorter(each, max_items) for key, each in value.items()}
     return value
 
 
-def _event(said: Progress | Result | JobFailed) -> dict[str, Any]:
-    match said:
+def _event(report: Progress | Result | JobFailed) -> dict[str, Any]:
+    match report:
         case TransferProgress() | CheckProgress():
             event = "progress"
         case JobFailed():
             event = "error"
         case _:
             event = "result"
-    return {"event": event, **asdict(said)}
+    return {"event": event, **asdict(report)}
 
 
 def _line(event: dict[str, Any]) -> bytes:
@@ -286,7 +283,7 @@ def _line(event: dict[str, Any]) -> bytes:
 
 @dataclass(frozen=True, slots=True)
 class Kind:
-    """A kind of jobs; its jobs share slots and report the same types of events."""
+    """A kind of job. Jobs of one kind share slots and report the same types of events."""
 
     name: str
     progress: TypeAdapter[Any]
@@ -315,7 +312,7 @@ class Events:
         self.facts: Facts = JobRunning(None, self._moved_at)
 
     def hide(self, secrets: Iterable[str]) -> None:
-        """Remove these from later events, too."""
+        """Also redact these secrets from later events."""
         self._secrets = tuple(dict.fromkeys((*self._secrets, *secrets)))
 
     def read(self, line: bytes) -> None:
@@ -340,23 +337,23 @@ class Events:
         self.facts = last
 
     def is_unreadable(self) -> None:
-        """The output cannot be read, so it is not known whether the job moves data."""
+        """Record that the job's output cannot be read, so the time of its last progress is unknown."""
         if isinstance(self.facts, JobRunning):
             self.facts = JobRunning(self.facts.progress)
 
     def _progressed(self, progress: Progress) -> None:
-        moved = progress.bytes_processed if isinstance(progress, TransferProgress) else 0
-        if moved > self._processed_bytes:
-            self._processed_bytes, self._moved_at = moved, datetime.now(UTC)
+        processed_bytes = progress.bytes_processed if isinstance(progress, TransferProgress) else 0
+        if processed_bytes > self._processed_bytes:
+            self._processed_bytes, self._moved_at = processed_bytes, datetime.now(UTC)
         self.facts = JobRunning(progress, self._moved_at)
 
-    def _clean(self, said: Any) -> Any:
-        """Remove the secrets of the job from all texts."""
-        if isinstance(said, str):
+    def _clean(self, data: Any) -> Any:
+        """Return JSON data with the job's secrets masked in all string values."""
+        if isinstance(data, str):
             for secret in self._secrets:
-                said = said.replace(secret, "<secret>")
-        elif isinstance(said, list):
-            return [self._clean(each) for each in said]
-        elif isinstance(said, dict):
-            return {key: self._clean(value) for key, value in said.items()}
-        return said
+                data = data.replace(secret, "<secret>")
+        elif isinstance(data, list):
+            return [self._clean(each) for each in data]
+        elif isinstance(data, dict):
+            return {key: self._clean(value) for key, value in data.items()}
+        return data

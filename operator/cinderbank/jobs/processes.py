@@ -83,8 +83,8 @@ class JobProcesses(Generic[K]):
     """Runs all jobs of one kind, as many at once as `Slots` allows. Thread-safe. Close it at the end.
 
     `on_progress` is called with the key of an object whose job made progress. `on_end` is called with the key of an
-    object whose job has ended, or which was refused for lack of a slot when one is free. Both are called from internal
-    threads and MUST NOT block.
+    object whose job has ended, or that waits for a slot when one becomes free. Both are called from internal
+    threads and must not block.
     """
 
     def __init__(
@@ -109,15 +109,14 @@ class JobProcesses(Generic[K]):
         self._children: dict[K, _Child] = {}
 
     def of(self, key: K, access: JobAccess | None) -> Jobs[Any, Any]:
-        """Return the jobs of one object; `key` must not change while the operator runs. A running job gets the S3
-        keys of `access`."""
+        """Return an object's jobs, and renew the S3 keys of a running one. The object's `key` must never change."""
         if access is not None:
             self.renew(key, access)
         start = refuse_start if access is None else partial(self.start, key, access)
         return ObjectJobs(partial(self.observe, key), start, partial(self.forget, key))
 
     def renew(self, key: K, access: JobAccess) -> None:
-        """Write the S3 keys of `access` into the file of the running job, if they are new (jobs/credential_renewal.py)."""
+        """Write any new S3 keys of `access` into the running job's file (see jobs/credential_renewal.py)."""
         with self._lock:
             child = self._children.get(key)
             if child is None or not child.is_running or not new_keys(child.offered, access):
@@ -177,33 +176,33 @@ class JobProcesses(Generic[K]):
         except BaseException as error:
             shutil.rmtree(folder, ignore_errors=True)
             if isinstance(error, OSError):
-                why = f"a {kind.name} process cannot be started: {error.strerror}"
-                raise Unavailable(why) from error
+                message = f"a {kind.name} process cannot be started: {error.strerror}"
+                raise Unavailable(message) from error
             raise
         child = _Child(process, Events(kind, job.secrets()), access, folder)
         child.follow(lambda: self._on_progress(key), lambda: self._ended(key, folder))
         return child
 
     def _ended(self, key: K, folder: Path) -> None:
-        with self._lock:  # `renew` must not create it again
+        with self._lock:  # so that `renew` cannot recreate the folder
             shutil.rmtree(folder, ignore_errors=True)
         self._on_end(key)
         self._offer_slots()
 
     def _offer_slots(self) -> None:
-        """Notify the objects that may start now. Free slots are offered again after a while: a notified object may be
-        gone or have other problems, and others were refused in its favour."""
+        """Notify the objects that may start a job now. Repeat the offer later, because a notified object may be gone or
+        stuck, while others wait behind it."""
         with self._lock:
             notified = self._slots.offer(self._running())
             if notified and not self._closed:
-                again = threading.Timer(CLAIM_SECONDS, self._offer_slots)
-                again.daemon = True
-                again.start()
+                timer = threading.Timer(CLAIM_SECONDS, self._offer_slots)
+                timer.daemon = True
+                timer.start()
         for each in notified:
             self._on_end(each)
 
     def forget(self, key: K) -> None:
-        """As `Jobs.forget`; also for a deleted object."""
+        """End the object's job and discard its state. This also works for a deleted object."""
         with self._lock:
             self._slots.leave(key)
             child = self._children.get(key)
@@ -234,7 +233,7 @@ class _Child:
         self.events = events
         self.access = access
         self.offered = access
-        """What its job file has now."""
+        """The access that is now in the job file, with any renewed keys."""
         self.folder = folder
         self._stderr_lines: deque[str] = deque(maxlen=KEPT_LINES)
         self._listener = threading.Thread(target=self._listen_to_stderr, daemon=True)
@@ -244,7 +243,7 @@ class _Child:
         return isinstance(self.events.facts, JobRunning)
 
     def follow(self, on_event: Callable[[], None], on_end: Callable[[], None]) -> None:
-        """Start to read its output. `on_end` is called once, after the process has ended and the facts are final."""
+        """Start reading the output. `on_end` is called once, when the process has ended and its state is final."""
         self._listener.start()
         self._follower = threading.Thread(target=self._follow, args=(on_event, on_end), daemon=True)
         self._follower.start()
@@ -279,13 +278,12 @@ def describe_end(kind: Kind, code: int, stderr_lines: Iterable[str]) -> str:
     """Describe for the user how a job ended that reported no result. `code` is -N after signal N."""
     if code < 0:
         hint = "; it may have run out of memory" if -code == signal.SIGKILL else ""
-        how = f"was ended by {signal.Signals(-code).name}{hint}"
+        ending = f"was ended by {signal.Signals(-code).name}{hint}"
     else:
-        how = f"ended with code {code} and without a result"
-    # The lines may come from any library: they are shortened, and texts that look like a token or a signature are
-    # removed.
-    said = tidy(" | ".join(stderr_lines))
-    return f"the {kind.name} process {how}" + (f": {said}" if said else "")
+        ending = f"ended with code {code} and without a result"
+    # Any library may write to stderr, so truncate it and remove what looks like a token or a signature.
+    stderr = tidy(" | ".join(stderr_lines))
+    return f"the {kind.name} process {ending}" + (f": {stderr}" if stderr else "")
 
 
 def _lines(pipe: IO[bytes] | None) -> Iterator[bytes]:

@@ -24,12 +24,12 @@ REFUSED_SECONDS = 600.0
 
 
 class RunningWork:
-    """Keeps the ConfigMap NAME in the operator's namespace up to date. Not thread-safe."""
+    """Keeps the ConfigMap in the operator's namespace up to date. Not thread-safe."""
 
     def __init__(
         self, api: KubeApi, namespace: str, inventory: Inventory, count_swaps: Callable[[], int] = lambda: 0
     ) -> None:
-        """`count_swaps` counts the restores that are replacing their claim."""
+        """`count_swaps` counts the rollbacks: the restores that are replacing their PVC."""
         self._count_swaps = count_swaps
         self._api = api
         self._path = f"{namespace_path(namespace)}/configmaps/{NAME}"
@@ -37,8 +37,8 @@ class RunningWork:
         self._written: dict[str, str] | None = None
 
     def publish(self) -> float:
-        """Writes the numbers if they have changed, and returns the seconds until the next call. An installation without
-        the ConfigMap or the right to it is no error; raises what other failed requests raise."""
+        """Write the counts if they have changed, and return the seconds until the next call. Ignore a missing ConfigMap
+        or permission, but raise other API errors."""
         data = {"backups": self._count(VOLUME_BACKUP), "restores": self._count(VOLUME_RESTORE)}
         data["swaps"] = str(self._count_swaps())
         if data != self._written:

@@ -1,7 +1,7 @@
 """Sends requests to the Kubernetes API: dictionaries in and out, errors mapped in one place.
 
 The whole process shares one ApiClient, as one per call leaks its connection pool. There are no typed models: they cost
-more time and memory than the rest of a tick.
+more time and memory than the rest of a reconciliation.
 """
 
 from __future__ import annotations
@@ -67,22 +67,22 @@ _NOT_IN_YAML = re.compile(r"[\x7f-\x9f\u2028\u2029\ufeff\ufffe\uffff]")
 class KubeApi:
     """Reads and writes whole objects by path; thread-safe.
 
-    Every method MAY raise Unavailable (no answer, 408, 429, 5xx), AuthRefused (401), Forbidden (403).
+    Every method may raise Unavailable (no response, 408, 429, 5xx), AuthRefused (401), Forbidden (403).
     """
 
     context: str | None = None
     """The kubeconfig context of a user's connection."""
     kubeconfig_warning = ""
-    """For the user, if the kubeconfig files disagree about that context."""
+    """A warning for the user if the kubeconfig files disagree about that context."""
 
     def __init__(self, client: ApiClient, connect_timeout_seconds: float, read_timeout_seconds: float) -> None:
         self._client = client
-        # the client has no timeout of its own: a lost answer would block the thread forever
+        # the client has no timeout of its own: a lost response would block the thread forever
         self._timeout = (connect_timeout_seconds, read_timeout_seconds)
         self.before_write: Callable[[], None] = lambda: None
-        """Called before each request. Reads count too: their answers lead to writes in the cloud and the bank."""
+        """Called before each request. Reads count too: their responses lead to writes in the cloud and the bank."""
         self.identity = ""
-        """Which credentials were found. It ends the message if the server does not accept them."""
+        """Describes the credentials in use. It is appended to the error if the server rejects them."""
 
     @property
     def address(self) -> str:
@@ -90,14 +90,14 @@ class KubeApi:
         return str(urllib3.util.parse_url(self._client.configuration.host).netloc)
 
     def get(self, path: str) -> dict[str, Any] | None:
-        """Returns the object, or None if it does not exist (404)."""
+        """Return the object, or None if it does not exist (404)."""
         try:
             return self._request("GET", path)
         except SourceGone:
             return None
 
     def list_all(self, path: str, label_selector: str = "", field_selector: str = "") -> Iterator[dict[str, Any]]:
-        """Yields all objects of a collection, or those that match the selectors. Fetches them in pages.
+        """Yield the objects under `path` that match the selectors, fetching them in pages.
 
         Also raises SourceGone if reading takes so long that the server drops the list's continue token.
         """
@@ -106,23 +106,23 @@ class KubeApi:
 
     def pages(self, path: str, label_selector: str = "", field_selector: str = "") -> Iterator[dict[str, Any]]:
         """Like `list_all`, but yields the pages. Their metadata has the resourceVersion for `watch`."""
-        first = [("limit", str(LIST_CHUNK))]
+        base_query = [("limit", str(LIST_CHUNK))]
         if label_selector:
-            first.append(("labelSelector", label_selector))
+            base_query.append(("labelSelector", label_selector))
         if field_selector:
-            first.append(("fieldSelector", field_selector))
-        query = first
+            base_query.append(("fieldSelector", field_selector))
+        query = base_query
         while True:
             page = self._request("GET", path, query=query)
             yield page
             token = page.get("metadata", {}).get("continue")
             if not token:
                 return
-            query = [*first, ("continue", token)]
+            query = [*base_query, ("continue", token)]
 
     def watch(self, path: str, version: str, seconds: int) -> Iterator[tuple[str, dict[str, Any]]]:
-        """Yields type and object of each event of a collection after this resourceVersion, bookmarks included. Ends
-        after `seconds`. Also raises SourceGone if the version is too old."""
+        """Yield the type and object of each event under `path` after this resourceVersion, including bookmarks, for
+        `seconds`. Also raises SourceGone if the version is too old."""
         query = {"watch": "1", "allowWatchBookmarks": "1", "resourceVersion": version, "timeoutSeconds": str(seconds)}
         with self._response("GET", path, query=list(query.items()), timeout=(seconds, 2 * seconds)) as lines:
             for event in map(json.loads, lines):
@@ -131,13 +131,12 @@ class KubeApi:
                 yield event["type"], event["object"]
 
     def has_any(self, path: str, label_selector: str) -> bool:
-        """True if any object of the collection matches `label_selector`."""
+        """Return True if any object under `path` matches `label_selector`."""
         query = [("limit", "1"), ("labelSelector", label_selector)]
         return bool(self._request("GET", path, query=query).get("items"))
 
     def create(self, path: str, body: Mapping[str, Any]) -> dict[str, Any]:
-        """Creates an object. Not idempotent. Also raises Conflict (it exists already) and SourceGone (no such
-        namespace)."""
+        """Create an object. Not idempotent. Also raises Conflict (it exists) and SourceGone (no such namespace)."""
         return self._request("POST", path, body=dict(body), content_type=JSON)
 
     def apply(self, path: str, body: Mapping[str, Any], field_manager: str) -> dict[str, Any]:
@@ -156,26 +155,25 @@ class KubeApi:
         return self._request("PATCH", path, query=query, body=data, content_type=APPLY_PATCH)
 
     def json_patch(self, path: str, operations: Sequence[Mapping[str, Any]], field_manager: str) -> dict[str, Any]:
-        """Applies a JSON Patch (RFC 6902). Raises Conflict if a `test` fails, SourceGone if the object does not exist."""
+        """Apply a JSON Patch (RFC 6902). Raises Conflict if a `test` fails, SourceGone if the object does not exist."""
         query, body = [("fieldManager", field_manager)], [dict(each) for each in operations]
         try:
             # the content type is explicit: the client sends lists as merge patches on some paths
             return self._request("PATCH", path, query=query, body=body, content_type=JSON_PATCH)
-        except InvalidSpec as error:  # the server answers a failed `test` with 422, like any invalid patch
+        except InvalidSpec as error:  # the server rejects a failed `test` with 422, like any invalid patch
             raise Conflict(error.message, status_code=error.status_code) from error
 
     def merge_patch(self, path: str, body: Mapping[str, Any]) -> dict[str, Any]:
-        """Applies a JSON Merge Patch (RFC 7386). Raises SourceGone if the object does not exist."""
+        """Apply a JSON Merge Patch (RFC 7386). Raises SourceGone if the object does not exist."""
         return self._request("PATCH", path, body=dict(body), content_type=MERGE_PATCH)
 
     def log(self, pod: str, container: str, lines: int) -> bytes:
-        """Returns the last lines of a container of the Pod at this path. Also raises SourceGone, and InvalidSpec if there
-        is no log yet."""
+        """Return the last log lines of the Pod at the path `pod`. Also raises SourceGone, InvalidSpec (no log yet)."""
         query = [("container", container), ("tailLines", str(lines))]
         return self._send("GET", f"{pod}/log", query=query, accept="*/*")
 
     def execute(self, pod: str, container: str, command: Sequence[str]) -> str:
-        """Runs a short command in a container of the Pod at this path, and returns the start of its standard output.
+        """Run a short command in a container of the Pod at the path `pod`, and return the start of its standard output.
         Raises Unavailable also if the command cannot start or does not exit with 0, and SourceGone."""
         query = urlencode([("container", container), ("stdout", "true"), *(("command", each) for each in command)])
         _, url, headers, *_ = self._client.param_serialize("GET", f"{pod}/exec", auth_settings=["BearerToken"])
@@ -196,7 +194,7 @@ class KubeApi:
         return channels[_STDOUT].decode(errors="replace")
 
     def _websocket(self, url: str, headers: Mapping[str, str]) -> websocket.WebSocket:
-        """The client's own `stream` connects without a timeout, and changes the ApiClient that all threads share."""
+        """Open a WebSocket. The client's own `stream` has no connect timeout, and changes the shared ApiClient."""
         settings = self._client.configuration
         tls = {
             "cert_reqs": ssl.CERT_REQUIRED if settings.verify_ssl else ssl.CERT_NONE,
@@ -220,7 +218,7 @@ class KubeApi:
         )
 
     def delete(self, path: str, uid: str, resource_version: str | None = None, **options: Any) -> None:
-        """Requests the deletion of the object with this uid; does nothing if there is no object at `path`. Raises
+        """Request the deletion of the object with this uid; do nothing if there is no object at `path`. Raises
         Conflict if the object has another uid, or is no longer at `resource_version`. Finalizers may delay the
         deletion: the object is gone when a later read returns None. `options` are further fields of DeleteOptions."""
         preconditions = {"uid": uid}
@@ -272,21 +270,21 @@ class KubeApi:
 
 
 def find_object(api: KubeApi, key: Key) -> Raw | None:
-    """Reads one of our custom resources. None if it is gone, also if another object has its name now."""
+    """Read one of our custom resources. None if it is gone, also if another object has its name now."""
     raw = api.get(object_path(key.kind, key.namespace, key.name))
     return raw if raw is not None and raw["metadata"]["uid"] == key.uid else None
 
 
 def create_object(api: KubeApi, kind: str, namespace: str, name: str, spec: Mapping[str, Any], **metadata: Any) -> Raw:
-    """Creates one of our custom resources. Raises as `KubeApi.create`."""
+    """Create one of our custom resources. Raises as `KubeApi.create`."""
     metadata = {"namespace": namespace, "name": name, **metadata}
     body = {"apiVersion": API_VERSION, "kind": kind, "metadata": metadata, "spec": spec}
     return api.create(collection_path(kind, namespace), body)
 
 
 def spec_patch(raw: Mapping[str, Any], **spec: str) -> dict[str, Any]:
-    """A merge patch that applies only to the object as it was read. deletionPolicy Delete also adopts the backup and adds
-    our finalizer: without it the object could go before the operator has seen the change, and leave its data."""
+    """Return a merge patch of the spec that applies only to this version of the object. deletionPolicy Delete also
+    adopts the backup and adds our finalizer, or the object could vanish unseen by the operator and orphan its data."""
     metadata, finalizers = raw["metadata"], raw["metadata"].get("finalizers") or ()
     changed = {name: metadata[name] for name in ("uid", "resourceVersion")}
     if spec.get("deletionPolicy") == "Delete":
@@ -297,16 +295,16 @@ def spec_patch(raw: Mapping[str, Any], **spec: str) -> dict[str, Any]:
 
 
 def _cause(error: Exception) -> str:
-    """Says which server did not answer, and why. The libraries' own texts change with each try."""
+    """Return which server did not respond, and why. The libraries' own messages change with each attempt."""
     if not isinstance(error, urllib3.exceptions.MaxRetryError) or error.reason is None:
         return type(error).__name__
     causes = (error.reason.__cause__, *error.reason.args)
-    why = next((each.strerror for each in causes if isinstance(each, OSError)), None)
-    return f"{error.pool.host}:{error.pool.port}: {why or type(error.reason).__name__}"
+    detail = next((each.strerror for each in causes if isinstance(each, OSError)), None)
+    return f"{error.pool.host}:{error.pool.port}: {detail or type(error.reason).__name__}"
 
 
 def connect(connect_timeout_seconds: float, read_timeout_seconds: float, pool_size: int) -> KubeApi:
-    """Connects with the Pod's ServiceAccount (whose token is reloaded when it rotates), else with KUBECONFIG.
+    """Connect with the Pod's ServiceAccount (whose token is reloaded when it rotates), else with KUBECONFIG.
 
     Raises InvalidSpec if there is neither.
     """
@@ -323,16 +321,16 @@ def _connect(configuration: Configuration, identity: str, timeouts: tuple[float,
 
 
 def own_configuration(kubeconfig: str | None = None) -> tuple[Configuration, str]:
-    """Returns the operator's credentials, as `connect` finds them, and their description. Raises InvalidSpec."""
+    """Return the operator's credentials, as `connect` finds them, and their description. Raises InvalidSpec."""
     configuration = Configuration()
     with suppress(kube_config.ConfigException):
         kube_config.load_incluster_config(client_configuration=configuration)  # type: ignore[no-untyped-call]
         return configuration, ""
     try:
-        chosen = Kubeconfig(kubeconfig)
-        if chosen.warning:
-            logging.getLogger(__name__).warning("%s", chosen.warning)
-        return configuration, chosen.configure(configuration)
+        config = Kubeconfig(kubeconfig)
+        if config.warning:
+            logging.getLogger(__name__).warning("%s", config.warning)
+        return configuration, config.configure(configuration)
     except InvalidSpec as error:
         raise InvalidSpec(
             f"cannot connect to the Kubernetes API: this is not a Pod with a ServiceAccount token; {error.message}."
@@ -341,32 +339,32 @@ def own_configuration(kubeconfig: str | None = None) -> tuple[Configuration, str
 
 
 def connect_as_user(kubeconfig: str | None, context: str | None) -> tuple[KubeApi, str]:
-    """Connects as kubectl does: with a kubeconfig, and only without one with the ServiceAccount of the Pod. Also returns
+    """Connect as kubectl does: with a kubeconfig, and only without one with the ServiceAccount of the Pod. Also return
     the default namespace. Raises InvalidSpec."""
-    named, default = kubeconfig or os.environ.get("KUBECONFIG"), Path("~/.kube/config").expanduser()
-    if not (named or context or default.exists()) and is_in_pod():
+    paths, default = kubeconfig or os.environ.get("KUBECONFIG"), Path("~/.kube/config").expanduser()
+    if not (paths or context or default.exists()) and is_in_pod():
         return connect(10, 60, pool_size=16), own_namespace()
     configuration = Configuration()
     try:
-        chosen = Kubeconfig(named, context)
-        identity = chosen.configure(configuration)
+        config = Kubeconfig(paths, context)
+        identity = config.configure(configuration)
     except InvalidSpec as error:
         raise InvalidSpec(f"{error.message}; set KUBECONFIG, --kubeconfig or --context") from None
     api = _connect(configuration, identity, (10, 60), pool_size=16)
-    api.context, api.kubeconfig_warning = chosen.context, chosen.warning
-    return api, chosen.namespace
+    api.context, api.kubeconfig_warning = config.context, config.warning
+    return api, config.namespace
 
 
 _POD_NAMESPACE = Path("/var/run/secrets/kubernetes.io/serviceaccount/namespace")
 
 
 def is_in_pod() -> bool:
-    """True if `connect` uses the ServiceAccount of a Pod."""
+    """Return True if `connect` uses the ServiceAccount of a Pod."""
     return "KUBERNETES_SERVICE_HOST" in os.environ and _POD_NAMESPACE.exists()
 
 
 def own_namespace() -> str:
-    """Returns the namespace of this Pod; outside of a cluster, the namespace of the current context in KUBECONFIG."""
+    """Return the namespace of this Pod; outside of a cluster, the namespace of the current context in KUBECONFIG."""
     if is_in_pod():
         return _POD_NAMESPACE.read_text().strip()
     return Kubeconfig().namespace
@@ -391,9 +389,6 @@ def error_of(status_code: int, data: bytes, method: str, path: str) -> Cinderban
     return _ERRORS.get(status_code, Unavailable)(text, status_code=status_code)
 
 
-# Secrets. They are read by name at every tick (no list, no watch), so a rotated Secret takes effect by itself.
-
-
 @dataclass(frozen=True, slots=True)
 class Secret:
     """One Secret. `resource_version` changes when its content does."""
@@ -409,8 +404,8 @@ class Secret:
 
 
 class KubeSecrets:
-    """Reads Secrets. Thread-safe. `on_change` is called with namespace and name if a Secret was created, changed or deleted
-    since it was last read."""
+    """Reads Secrets by name in every reconciliation, without list or watch, so a rotation takes effect by itself.
+    Thread-safe. `on_change` gets namespace and name of one that was created, changed or deleted since its last read."""
 
     def __init__(self, api: KubeApi, on_change: Callable[[str, str], None] = lambda namespace, name: None) -> None:
         self._api = api
@@ -419,12 +414,12 @@ class KubeSecrets:
         """The version of each Secret, and when it was first seen. Never the content."""
 
     def unchanged_seconds(self, namespace: str, name: str) -> float:
-        """Returns for how long the Secret has been unchanged; 0 if it was not read yet."""
-        seen = self._seen.get((namespace, name))
-        return 0.0 if seen is None else time.monotonic() - seen[1]
+        """Return for how long the Secret has been unchanged; 0 if it was not read yet."""
+        entry = self._seen.get((namespace, name))
+        return 0.0 if entry is None else time.monotonic() - entry[1]
 
     def forget(self, namespace: str, name: str) -> None:
-        """Drops what is known of a Secret that no object waits for."""
+        """Drop the recorded version of a Secret that no object waits for."""
         self._seen.pop((namespace, name), None)
 
     def _see(self, namespace: str, name: str, version: str) -> None:
@@ -435,7 +430,7 @@ class KubeSecrets:
             self._on_change(namespace, name)
 
     def find(self, namespace: str, name: str) -> Secret | None:
-        """Returns the Secret, or None. Raises InvalidSpec, Unavailable, AuthRefused, Forbidden (SecretNotReadable)."""
+        """Return the Secret, or None. Raises InvalidSpec, Unavailable, AuthRefused, Forbidden (SecretNotReadable)."""
         try:
             found = self._api.get(secret_path(namespace, name))
         except Forbidden as error:
@@ -464,12 +459,11 @@ class KubeSecrets:
 # that.
 
 SETTLED_SECONDS = 15.0
-"""How old a deletion must be before discovery is believed about the CRD. Far more than the lag of informers plus the
-difference between two clocks."""
+"""The age of a deletion from which discovery is trusted about the CRD. It far exceeds informer lag plus clock skew."""
 
 
 def may_exist(api: KubeApi, namespace: str) -> bool:
-    """False only if the API server says that there is no such namespace."""
+    """Return False only if the API server says that there is no such namespace."""
     try:
         return api.get(namespace_path(namespace)) is not None
     except Forbidden:
@@ -477,8 +471,8 @@ def may_exist(api: KubeApi, namespace: str) -> bool:
 
 
 def is_torn_down(api: KubeApi, kind: str, namespace: str, deleting_for: timedelta) -> bool:
-    """True if the namespace or the CRD of `kind` is being deleted or is gone. `deleting_for` is the time since one of
-    its objects was marked for deletion.
+    """Return True if the namespace or the CRD of `kind` is being deleted or is gone. `deleting_for` is the time since
+    one of its objects was marked for deletion.
 
     Never guesses: raises what `KubeApi.get` raises, Forbidden if the namespace may not be read, and Conflict with
     `retry_after_seconds` while it is too early to know.
@@ -487,26 +481,25 @@ def is_torn_down(api: KubeApi, kind: str, namespace: str, deleting_for: timedelt
         return True
     try:
         return is_leaving(api.get(crd_path(kind)))
-    except Forbidden:  # an operator that serves single namespaces cannot get this right
-        left_seconds = SETTLED_SECONDS - deleting_for.total_seconds()
-        if left_seconds > 0:
+    except Forbidden:  # an operator that serves single namespaces cannot get this permission
+        wait_seconds = SETTLED_SECONDS - deleting_for.total_seconds()
+        if wait_seconds > 0:
             raise Conflict(
-                f"waiting {left_seconds:.0f} s to confirm whether the CRD of {kind} is being deleted",
-                retry_after_seconds=min(left_seconds, SETTLED_SECONDS),
+                f"waiting {wait_seconds:.0f} s to confirm whether the CRD of {kind} is being deleted",
+                retry_after_seconds=min(wait_seconds, SETTLED_SECONDS),
             ) from None
         return not _can_be_created(api, kind)
 
 
 def is_leaving(raw: dict[str, Any] | None) -> bool:
-    """True for an object that is gone or is being deleted."""
     return raw is None or "deletionTimestamp" in raw["metadata"]
 
 
 def _can_be_created(api: KubeApi, kind: str) -> bool:
-    """Asks discovery, which everybody may read. For a CRD that terminates, it leaves out the verbs create, update and
-    patch (apiextensions-apiserver, customresource_discovery_controller.go). Objects are deleted after the CRD gets the
-    condition Terminating, and an informer carries that condition to discovery: within milliseconds, but not at once
-    (see SETTLED_SECONDS)."""
+    """Return True if discovery, which everybody may read, allows creating `kind`. For a terminating CRD, it omits the
+    verbs create, update and patch (apiextensions-apiserver, customresource_discovery_controller.go). Objects are
+    deleted after the CRD gets the condition Terminating, and an informer carries that condition to discovery: within
+    milliseconds, but not at once (see `DISCOVERY_LAG_SECONDS`)."""
     found = api.get(GROUP_VERSION_PATH) or {}
     return any(
         each.get("name") == PLURALS[kind] and "create" in (each.get("verbs") or ())

@@ -1,8 +1,8 @@
 """Runs hooks in Pods (`Hooks` in backup/sets.py). `hook.sh` is the part that runs in the container.
 
 Whoever may create a VolumeBackup chooses the commands. So two others must agree: the namespace gives the operator the
-right pods/exec, and the Pod names its containers in an annotation. The output of a command may contain secrets, and
-stays in the container.
+permission pods/exec, and the Pod names its containers in an annotation. The output of a command may contain secrets,
+and stays in the container.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from cinderbank.kube.paths import namespace_path
 
 ANNOTATION = "cinderbank.io/hook-containers"
 FOLDER = "/dev/shm"  # noqa: S108
-"""It is writable also with a read-only root file system, cannot be frozen, and outlives a restart of the container."""
+"""This folder is writable even with a read-only root file system, cannot be frozen, and survives container restarts."""
 NO_RIGHT = (
     "the operator lacks permission to run hooks in this namespace. To allow it: kubectl apply -n {} -f"
     " deploy/hooks.yaml"
@@ -48,7 +48,7 @@ PROBLEMS = {
     "no-tools": Problem("HookFailed", "the container lacks /proc, grep, mkdir, mkfifo, rm or sleep; use a sidecar"),
     "no-folder": Problem("HookFailed", f"{FOLDER} is full or not writable in the container"),
 }
-"""By the word that hook.sh prints."""
+"""The problem for each keyword that hook.sh prints."""
 _PROBLEM = re.compile(f"({'|'.join(PROBLEMS)}) ?([0-9]{{0,3}})")
 
 
@@ -57,7 +57,7 @@ class PodHooks:
     api: KubeApi
     namespace: str
     answer_seconds: float = 10.0
-    """A request to a lost node hangs until the client's timeout, and other Pods may be frozen meanwhile."""
+    """How long to wait for the Pods. A request to a lost node hangs much longer, while other Pods may be frozen."""
 
     def pending_pod(self, hook: Hook) -> str:
         return self._list_pods(hook)[1]
@@ -67,7 +67,7 @@ class PodHooks:
         return [Target(hook.name, pod["metadata"]["name"], _container(pod, hook.container)) for pod in pods]
 
     def _list_pods(self, hook: Hook) -> tuple[list[Raw], str]:
-        """Returns the Pods that may write, and the name of one that has not started."""
+        """Return the hook's Pods that may be writing, and the name of one that has not started (or "")."""
         labels = ",".join(f"{key}={value}" for key, value in sorted(hook.labels.items()))
         pods, starting = [], ""
         try:
@@ -92,7 +92,7 @@ class PodHooks:
         return self._ask_all("check", token, hook, targets)
 
     def freeze(self, token: str, hook: Hook, targets: Sequence[Target]) -> Sequence[Answer]:
-        # The first Pod decides between two sets. If each froze some Pods, both would fail.
+        # The first Pod acts as a lock between two sets. If each set froze some of the Pods, both would fail.
         first = self._ask_all("freeze", token, hook, targets[:1])
         if first == [BUSY]:
             return first * len(targets)
@@ -103,17 +103,17 @@ class PodHooks:
 
     def _ask_all(self, request: str, token: str, hook: Hook, targets: Sequence[Target]) -> list[Answer]:
         pool = ThreadPoolExecutor(MOST_PODS, "hook")
-        asked = [pool.submit(self._ask, request, token, hook, each) for each in targets]
+        futures = [pool.submit(self._ask, request, token, hook, each) for each in targets]
         pool.shutdown(wait=False)  # a late request does no harm: a freeze after its thaw does nothing
-        wait(asked, self.answer_seconds)
-        silent = Answer(False, Problem("HookUnreachable", f"no answer within {self.answer_seconds:.0f} s"))
-        return [each.result() if each.done() else silent for each in asked]
+        wait(futures, self.answer_seconds)
+        timed_out = Answer(False, Problem("HookUnreachable", f"no answer within {self.answer_seconds:.0f} s"))
+        return [each.result() if each.done() else timed_out for each in futures]
 
     def _ask(self, request: str, token: str, hook: Hook, target: Target) -> Answer:
         path = f"{namespace_path(self.namespace)}/pods/{quote(target.pod, safe='')}"
         limits = (f"{each.total_seconds():.0f}" for each in (hook.timeout, hook.max_freeze))
         arguments = request, FOLDER, token, hook.name, *limits, hook.before, hook.after, hook.ready_line
-        has_begun = request != "check"  # until then there is time for a Pod to be replaced, or to recover
+        has_begun = request != "check"  # before the freeze, a Pod still has time to recover or be replaced
         gone = Answer(has_begun, PROBLEMS["lost"] if has_begun else Problem("HookUnreachable", "the Pod is gone"))
         try:
             pod = self.api.get(path)
@@ -131,10 +131,10 @@ class PodHooks:
             return gone
         except CinderbankError as error:
             return Answer(False, Problem("HookUnreachable", error.message))
-        if found := _PROBLEM.findall(state)[:2]:  # `after` may fail because `before` has
+        if found := _PROBLEM.findall(state)[:2]:  # `after` may fail because `before` has failed
             log = f"{FOLDER}/cinderbank-hook.{token}.{hook.name}/log"
             values = {"log": log, "timeout": hook.timeout, "max_freeze": hook.max_freeze}
-            message = ". Then ".join(PROBLEMS[word].message.format(code=code, **values) for word, code in found)
+            message = ". Then ".join(PROBLEMS[keyword].message.format(code=code, **values) for keyword, code in found)
             return Answer(True, Problem(PROBLEMS[found[0][0]].reason, message))
         if state == "busy":
             return BUSY
@@ -146,14 +146,14 @@ def _statuses(pod: Raw) -> list[Raw]:
 
 
 def _may_write(pod: Raw) -> bool:
-    """False for a Pod that has ended, or in which nothing runs yet. Init containers run in the phase Pending."""
+    """Return False for a Pod that has ended, or in which nothing runs yet. Init containers run in the phase Pending."""
     if pod["status"].get("phase") == "Pending":
         return any("running" in (each.get("state") or {}) or each.get("restartCount") for each in _statuses(pod))
     return pod["status"].get("phase") not in ("Succeeded", "Failed")
 
 
 def _obstacle(pod: Raw, container: str) -> Problem | None:
-    """What the Pod's own state says against a freeze. A Pod whose container keeps crashing still has the phase Running."""
+    """Return why the Pod cannot be frozen now, if so. A Pod whose container keeps crashing is still Running."""
     if "deletionTimestamp" in pod["metadata"]:
         # Its preStop command has run, and the watchdog would end with it. Nothing would thaw a file system.
         return Problem("HookInterrupted", "the Pod is being deleted")
@@ -164,7 +164,7 @@ def _obstacle(pod: Raw, container: str) -> Problem | None:
 
 
 def _container(pod: Raw, wanted: str) -> str:
-    """The container to use. Raises InvalidSpec (HookNotAllowed) unless the Pod allows hooks in it."""
+    """Return `wanted` or the default container. Raises InvalidSpec (HookNotAllowed) unless it allows hooks."""
     metadata = pod["metadata"]
     allowed: list[str] = (metadata.get("annotations") or {}).get(ANNOTATION, "").replace(",", " ").split()
     name = wanted or next(iter(allowed), pod["spec"]["containers"][0]["name"])
@@ -179,6 +179,6 @@ def _container(pod: Raw, wanted: str) -> str:
 
 @cache
 def _script() -> str:
-    """hook.sh without comments and indentation. It is sent in a URL, whose length proxies limit."""
+    """Return hook.sh without comments and indentation. It is sent in a URL, whose length proxies limit."""
     lines = (line.strip() for line in files("cinderbank.kube").joinpath("hook.sh").read_text().splitlines())
     return "\n".join(line for line in lines if line and not line.startswith("#"))

@@ -1,9 +1,9 @@
 """An in-memory summary of all our custom resources, kept up to date by the watches.
 
 It serves metrics, wakes objects that wait for others, and finds deletions that a watch has missed. It may be out of
-date, so no irreversible decision relies on it: a tick reads its object again, and a policy reads its backups again
-before it deletes one. Objects that a policy creates have names that follow from their purpose, so a late view creates
-nothing twice.
+date, so no irreversible decision relies on it: a reconciliation reads its object again, and a policy reads its backups
+again before it deletes one. Objects that a policy creates have names that follow from their purpose, so a late view
+creates nothing twice.
 """
 
 from __future__ import annotations
@@ -61,7 +61,7 @@ class Seen:
 
 
 class Inventory:
-    """See the module; thread-safe."""
+    """A summary of each of our custom resources, which may be out of date. Thread-safe."""
 
     def __init__(self) -> None:
         self._objects: dict[Key, Summary] = {}
@@ -71,36 +71,35 @@ class Inventory:
         """The objects that a policy has created, by kind, namespace and policy, then by name."""
         self._policies: dict[Name, Key] = {}
         self._selected: dict[Key, tuple[Project | None, frozenset[VolumeId]]] = {}
-        """The project and volumes that each policy selected at its last tick; empty after a start."""
+        """The project and volumes that each policy selected at its last reconciliation; empty after a start."""
         self._failing: set[Key] = set()
-        """The policies whose last tick raised an error. Their status may not say so."""
+        """The policies whose last reconciliation raised an error. Their status may not say so."""
         self._banks: dict[Name, Key] = {}
         self._unprotected: dict[Project, int] = {}
         self._lock = threading.RLock()
 
     def see(self, raw: Mapping[str, Any]) -> Seen:
-        """Stores the current state of an object. Our own status writes return as events too, and do not cause another
-        tick."""
-        key, known = key_of(raw), known_of(raw)
+        """Store an object's state, and return the work that it causes. Our own status writes do not requeue it."""
+        key, after = key_of(raw), known_of(raw)
         with self._lock:
             before = self._objects.get(key)
-            self._objects[key] = known
-            # Users change these two. The rest is written by the operator.
-            changed = before is None or (before.generation, before.deleting) != (known.generation, known.deleting)
-            is_asked = before is not None and before.sync_request != known.sync_request
-            must_run = (changed or is_asked) and not known.finished
-            changed = changed or (before is not None and (before.ready, before.version) != (known.ready, known.version))
-            if before is None or before.references != known.references:
+            self._objects[key] = after
+            # Users change the generation and request deletion. The operator writes the rest.
+            changed = before is None or (before.generation, before.deleting) != (after.generation, after.deleting)
+            wants_sync = before is not None and before.sync_request != after.sync_request
+            must_run = (changed or wants_sync) and not after.finished
+            changed = changed or (before is not None and (before.ready, before.version) != (after.ready, after.version))
+            if before is None or before.references != after.references:
                 self._unlink(key, before)
-                for kind, name in known.references:
+                for kind, name in after.references:
                     self._needed_by.setdefault((key.namespace, kind, name), set()).add(key)
-            policy = self._take_made(key, before, known)
+            policy = self._take_made(key, before, after)
             if key.kind == VOLUME_BACKUP_POLICY:
                 self._policies[key.namespace, key.name] = key
             elif key.kind == BACKUP_BANK:
                 self._banks[key.namespace, key.name] = key
             wakes = self.waiting_for(key) if changed else ()
-        secrets = () if known.finished else [name for kind, name in known.references if kind == SECRET]
+        secrets = () if after.finished else [name for kind, name in after.references if kind == SECRET]
         return Seen(
             key, must_run, wakes, policy,
             tuple(Key(SECRET, key.namespace, name, "") for name in secrets),
@@ -108,45 +107,44 @@ class Inventory:
         )  # fmt: skip
 
     def forget(self, key: Key) -> tuple[Key, ...]:
-        """Removes an object that is gone; returns the objects that depended on it."""
+        """Remove a deleted object, and return the objects that depended on it."""
         with self._lock:
-            known = self._objects.pop(key, None)
-            if known is None:
+            summary = self._objects.pop(key, None)
+            if summary is None:
                 return ()
-            self._unlink(key, known)
-            self._drop_made(key, known)
-            for named in (self._policies, self._banks):
-                if named.get((key.namespace, key.name)) == key:
-                    del named[key.namespace, key.name]
+            self._unlink(key, summary)
+            self._drop_made(key, summary)
+            for by_name in (self._policies, self._banks):
+                if by_name.get((key.namespace, key.name)) == key:
+                    del by_name[key.namespace, key.name]
             self.deselect(key)
             self._failing.discard(key)
-            # A policy repeats a drill that was deleted, and must not count a backup that went without a finalizer.
-            is_news = key.kind == VOLUME_RESTORE or (known.made is not None and known.made.state is ChildState.GOOD)
-            policy = self._policies.get((key.namespace, known.policy)) if is_news else None
+            # A policy repeats a drill that was deleted, and must not count a backup that vanished without a finalizer.
+            wakes = key.kind == VOLUME_RESTORE or (summary.made is not None and summary.made.state is ChildState.GOOD)
+            policy = self._policies.get((key.namespace, summary.policy)) if wakes else None
             return self.waiting_for(key) + ((policy,) if policy else ())
 
     def waiting_for(self, on: Key) -> tuple[Key, ...]:
-        """Returns the unfinished objects that refer to this one. Thousands of finished ones must not be processed when
-        a bank is available again."""
+        """Return the unfinished objects that refer to `on`, so that a bank does not wake thousands of others."""
         with self._lock:
             needed_by = self._needed_by.get((on.namespace, on.kind, on.name), ())
             return tuple(key for key in needed_by if not self._objects[key].finished)
 
     def committed_to(self, bank: Key) -> dict[Key, tuple[str, BackupId, str]]:
-        """Returns `Summary.committed` of the VolumeBackups of a BackupBank."""
+        """Return `Summary.committed` of the VolumeBackups of a BackupBank."""
         with self._lock:
             needed_by = self._needed_by.get((bank.namespace, bank.kind, bank.name), ())
             return {key: found for key in needed_by if (found := self._objects[key].committed)}
 
     def committed(self, site: str) -> set[BackupId]:
-        """Returns the backups of a site that a VolumeBackup of any namespace stands for."""
+        """Return the backups of a site that have a VolumeBackup in any namespace."""
         with self._lock:
-            return {it[1] for known in self._objects.values() if (it := known.committed) and it[0] == site}
+            return {it[1] for summary in self._objects.values() if (it := summary.committed) and it[0] == site}
 
     def committed_outside(self, namespace: str) -> dict[tuple[str, BackupId], str]:
-        """Returns site and id of the backups that a VolumeBackup of another namespace stands for, with that namespace."""
+        """Map site and ID of each backup that has a VolumeBackup in another namespace to that namespace."""
         with self._lock:
-            found = ((key.namespace, known.committed) for key, known in self._objects.items())
+            found = ((key.namespace, summary.committed) for key, summary in self._objects.items())
             return {(it[0], it[1]): other for other, it in found if it and other != namespace}
 
     def bank_uids(self) -> list[str]:
@@ -154,7 +152,7 @@ class Inventory:
             return [key.uid for key in self._banks.values()]
 
     def bank_version(self, namespace: str, name: str) -> str:
-        """Returns a text that changes when a BackupBank may open other backups than before."""
+        """Return a text that changes when a BackupBank may open other backups than before."""
         with self._lock:
             key = self._banks.get((namespace, name))
             return "" if key is None else self._objects[key].version
@@ -166,61 +164,58 @@ class Inventory:
 
     def is_finished(self, key: Key) -> bool:
         with self._lock:
-            known = self._objects.get(key)
-            return known is not None and known.finished
+            summary = self._objects.get(key)
+            return summary is not None and summary.finished
 
     def keys(self) -> frozenset[Key]:
         with self._lock:
             return frozenset(self._objects)
 
     def missing(self, listed: Iterable[Key], kind: str, known_before: frozenset[Key]) -> list[Key]:
-        """Returns keys of `kind` that were known before a full list began and are not in it."""
+        """Return keys of `kind` that were known before a full list began and are not in it."""
         present = set(listed)
         with self._lock:
             return [key for key in self._objects if key.kind == kind and key in known_before and key not in present]
 
-    def _unlink(self, key: Key, known: Summary | None) -> None:
-        for kind, name in () if known is None else known.references:
+    def _unlink(self, key: Key, summary: Summary | None) -> None:
+        for kind, name in () if summary is None else summary.references:
             needed = key.namespace, kind, name
             self._needed_by[needed].discard(key)
             if not self._needed_by[needed]:
                 del self._needed_by[needed]
 
-    # What each policy has created and which volumes it selects.
-
-    def _take_made(self, key: Key, before: Summary | None, known: Summary) -> Key | None:
-        """Returns the policy that this change concerns, if any."""
-        if before is not None and before.policy != known.policy:
+    def _take_made(self, key: Key, before: Summary | None, summary: Summary) -> Key | None:
+        """Index an object under the policy that created it. Return that policy if the entry has changed."""
+        if before is not None and before.policy != summary.policy:
             self._drop_made(key, before)  # somebody may have removed its labels
-        if known.made is None:
+        if summary.made is None:
             return None
-        made = self._made.setdefault((key.kind, key.namespace, known.policy), {})
-        changed = made.get(key.name) != known.made
-        made[key.name] = known.made
-        return self._policies.get((key.namespace, known.policy)) if changed else None
+        children = self._made.setdefault((key.kind, key.namespace, summary.policy), {})
+        changed = children.get(key.name) != summary.made
+        children[key.name] = summary.made
+        return self._policies.get((key.namespace, summary.policy)) if changed else None
 
-    def _drop_made(self, key: Key, known: Summary) -> None:
-        owner = key.kind, key.namespace, known.policy
-        made = self._made.get(owner, {})
+    def _drop_made(self, key: Key, summary: Summary) -> None:
+        owner = key.kind, key.namespace, summary.policy
+        children = self._made.get(owner, {})
         # It may already be replaced by a newer object of the same name.
-        if known.made is not None and made.get(key.name) is known.made:
-            del made[key.name]
-            if not made:
+        if summary.made is not None and children.get(key.name) is summary.made:
+            del children[key.name]
+            if not children:
                 del self._made[owner]
 
     def children(self, namespace: str, policy: str, kind: str = VOLUME_BACKUP) -> tuple[Child, ...]:
-        """Returns the backups of a policy; with the kind VolumeRestore its drills."""
+        """Return the backups of a policy, or its drills if `kind` is VolumeRestore."""
         with self._lock:
             return tuple(self._made.get((kind, namespace, policy), {}).values())
 
     def select(self, key: Key, project: Project, volumes: frozenset[VolumeId]) -> None:
-        """Stores which volumes a policy selects."""
+        """Store which volumes a policy selects."""
         with self._lock:
             self._selected[key] = (project, volumes)
 
     def of_namesakes(self, key: Key) -> set[VolumeId] | None:
-        """Returns the volumes that the policies with this name in other namespaces select; None while one of them has
-        not listed its volumes."""
+        """Return the volumes that same-named policies in other namespaces select; None until all have listed theirs."""
         with self._lock:
             others = {it for it in (*self._policies.values(), *self._selected) if it.name == key.name}
             found = [self._selected.get(it, (None, frozenset())) for it in others if it.namespace != key.namespace]
@@ -229,96 +224,96 @@ class Inventory:
             return {volume_id for _, volumes in found for volume_id in volumes}
 
     def keep_selection(self, key: Key) -> None:
-        """Called when the volumes of a policy cannot be listed: its last selection stays valid."""
+        """Keep the last selection of a policy whose volumes cannot be listed now."""
         with self._lock:
             self._selected.setdefault(key, (None, frozenset()))
 
     def deselect(self, key: Key) -> None:
-        """Removes the selection of a policy that is being deleted."""
+        """Remove the selection of a policy that is being deleted."""
         with self._lock:
             if self._selected.pop(key, None) is not None:
-                left = {project for project, _ in self._selected.values()}
-                self._unprotected = {of: n for of, n in self._unprotected.items() if of in left}
+                remaining = {project for project, _ in self._selected.values()}
+                self._unprotected = {owner: n for owner, n in self._unprotected.items() if owner in remaining}
 
     def unprotected(self, key: Key, project: Project, volumes: frozenset[VolumeId]) -> frozenset[VolumeId] | None:
-        """Returns those of a project's `volumes` that no policy of the namespace selects. Returns None if the selection
+        """Return those of a project's `volumes` that no policy of the namespace selects. Returns None if the selection
         of a policy in the namespace is not known yet. Only the first policy of a project, by name, gets a result, so
         that it is reported once."""
         with self._lock:
-            selections = {each: ids for each, (of, ids) in self._selected.items() if of == project}
+            selections = {each: ids for each, (owner, ids) in self._selected.items() if owner == project}
             if key.name != min((each.name for each in selections), default=None):
                 return None
-            known = sum(each.namespace == project.namespace for each in self._selected)
-            if known < sum(namespace == project.namespace for namespace, _ in self._policies):
+            listed_count = sum(each.namespace == project.namespace for each in self._selected)
+            if listed_count < sum(namespace == project.namespace for namespace, _ in self._policies):
                 return None
             found = volumes.difference(*selections.values())
             self._unprotected[project] = len(found)
             return found
 
-    # Values of metrics.
-
     def phases(self, kind: str) -> Counter[str]:
-        """Returns the number of objects of a kind in each phase. An object without a phase counts as Pending."""
-        found = Counter(known.phase or "Pending" for _, known in self._of_kind(kind))
+        """Return the number of objects of a kind in each phase. An object without a phase counts as Pending."""
+        found = Counter(summary.phase or "Pending" for _, summary in self._of_kind(kind))
         # a phase without objects is reported as 0, or an alert on it would never end
         return Counter({**dict.fromkeys(map(str, Phase), 0), **found})
 
     def banks(self) -> dict[Name, bool]:
-        """Returns for each BackupBank whether it is Ready."""
-        return {name: known.ready for name, known in self._of_kind(BACKUP_BANK)}
+        """Return for each BackupBank whether it is Ready."""
+        return {name: summary.ready for name, summary in self._of_kind(BACKUP_BANK)}
 
     def banks_intact(self) -> dict[Name, bool]:
-        """Returns for each BackupBank that was checked whether the last check found no damage."""
+        """Return for each BackupBank that was checked whether the last check found no damage."""
         newest: dict[Name, tuple[str, bool]] = {}
-        for (namespace, _), known in self._of_kind(BANK_CHECK):
-            if known.intact is not None:
-                for _, bank in known.references:
+        for (namespace, _), summary in self._of_kind(BANK_CHECK):
+            if summary.intact is not None:
+                for _, bank in summary.references:
                     name = namespace, bank
-                    newest[name] = max(known.intact, newest.get(name, known.intact))
+                    newest[name] = max(summary.intact, newest.get(name, summary.intact))
         return {name: newest[name][1] for name in self.banks() if name in newest}  # a check may outlive its bank
 
     def copy_lags(self) -> dict[Name, float]:
-        """Returns for each BackupBank with spec.copyTo the age in seconds of the oldest backup without a copy."""
+        """Return for each BackupBank with spec.copyTo the age in seconds of the oldest backup without a copy."""
         return {
-            name: max(0.0, time.time() - known.uncopied_since)
-            for name, known in self._of_kind(BACKUP_BANK)
-            if known.uncopied_since is not None
+            name: max(0.0, time.time() - summary.uncopied_since)
+            for name, summary in self._of_kind(BACKUP_BANK)
+            if summary.uncopied_since is not None
         }
 
     def set_failing(self, key: Key, *, is_failing: bool) -> None:
-        """Stores whether the last tick of a policy raised an error."""
         with self._lock:
             (self._failing.add if is_failing else self._failing.discard)(key)
 
     def policies(self, now: datetime | None = None) -> Gauges:
-        """Returns the metrics of all VolumeBackupPolicies. They get worse with time even if no status is written."""
-        found: dict[str, dict[Name, float | None]] = {}
+        """Return the metrics of all VolumeBackupPolicies. They get worse with time even if no status is written."""
+        gauges: dict[str, dict[Name, float | None]] = {}
         with self._lock:
             failing = {(key.namespace, key.name) for key in self._failing}
-        for name, known in self._of_kind(VOLUME_BACKUP_POLICY):
-            figures = {**known.figures, "policy_ready": known.ready and name not in failing}
-            if exceeds_rpo(figures, now or datetime.now(UTC)):
-                figures["policy_rpo_met"] = False
-            for gauge, value in figures.items():
-                found.setdefault(gauge, {})[name] = value
-        return found
+        for name, summary in self._of_kind(VOLUME_BACKUP_POLICY):
+            metrics = {**summary.figures, "policy_ready": summary.ready and name not in failing}
+            if exceeds_rpo(metrics, now or datetime.now(UTC)):
+                metrics["policy_rpo_met"] = False
+            for gauge, value in metrics.items():
+                gauges.setdefault(gauge, {})[name] = value
+        return gauges
 
     def standbys(self) -> Gauges:
-        """Returns the metrics of all VolumeStandbys. The lag grows with time even if no status is written."""
-        found: dict[str, dict[Name, float | None]] = {}
-        for name, known in self._of_kind(VOLUME_STANDBY):
-            figures = {**known.figures, "standby_ready": known.ready}
-            oldest = figures.pop("oldest")
-            figures["standby_lag_seconds"] = None if oldest is None else max(0.0, time.time() - oldest)
-            for gauge, value in figures.items():
-                found.setdefault(gauge, {})[name] = value
-        return found
+        """Return the metrics of all VolumeStandbys. The lag grows with time even if no status is written."""
+        gauges: dict[str, dict[Name, float | None]] = {}
+        for name, summary in self._of_kind(VOLUME_STANDBY):
+            metrics = {**summary.figures, "standby_ready": summary.ready}
+            oldest = metrics.pop("oldest")
+            metrics["standby_lag_seconds"] = None if oldest is None else max(0.0, time.time() - oldest)
+            for gauge, value in metrics.items():
+                gauges.setdefault(gauge, {})[name] = value
+        return gauges
 
     def unprotected_counts(self) -> dict[tuple[str, str, str], int]:
-        """Returns the number of unprotected volumes by namespace, Secret and cloud."""
+        """Return the number of unprotected volumes by namespace, Secret and cloud."""
         with self._lock:
-            return {(of.namespace, of.secret_name, of.cloud_name): count for of, count in self._unprotected.items()}
+            return {
+                (owner.namespace, owner.secret_name, owner.cloud_name): count
+                for owner, count in self._unprotected.items()
+            }
 
     def _of_kind(self, kind: str) -> list[tuple[Name, Summary]]:
         with self._lock:
-            return [((key.namespace, key.name), known) for key, known in self._objects.items() if key.kind == kind]
+            return [((key.namespace, key.name), summary) for key, summary in self._objects.items() if key.kind == kind]

@@ -7,10 +7,10 @@ it, and the API server refuses a second one. `observe` returns:
 |---|---|---|
 | ended | any | its last event; without one `...Died`, or `PodLost` if the Pod was evicted or deleted |
 | running | any | JobRunning, with the latest progress from the log |
-| running, evicted, no log | any | `PodLost`: the node does not answer |
+| running, evicted, no log | any | `PodLost`: the node does not respond |
 | not started | ended | `PodLost` |
 | not started | without its Secret | JobAbsent: an operator died between creating the Job and its Secret |
-| not started | with its Secret | JobRunning, with what it waits for; after START_SECONDS `PodNotStarted` |
+| not started | with its Secret | JobRunning, with what it waits for; after `MAX_START_SECONDS`, `PodNotStarted` |
 
 `PodLost` and `PodNotStarted` say nothing about a backup, so the next attempt starts and they do not count as failures.
 Errors of the API server are raised as Unavailable.
@@ -86,7 +86,7 @@ FORCE_SECONDS = 300.0
 """A Pod that has not ended this long after its deletion is on a lost node, and is deleted by force. Its process may
 still run there. Each attempt writes under its own names, so that only costs space."""
 DEADLINE_SECONDS = 7 * 86_400
-"""For a Job whose operator never returns. A running operator ends stuck transfers after spec.timeouts.noProgress."""
+"""Ends a Job whose operator never returns. A running operator ends stuck transfers after spec.timeouts.noProgress."""
 KEPT_SECONDS = 86_400
 """How long the result of a Job is kept for an operator that is not running."""
 
@@ -98,7 +98,7 @@ class Runner(Protocol):
         """Return the jobs of one object. Without `access` none can be started."""
 
     def forget(self, key: Key) -> None:
-        """As `Jobs.forget`; also for a deleted object."""
+        """End the object's job and discard its state. This also works for a deleted object."""
 
     def close(self) -> None:
         """Start no more jobs, because the operator ends."""
@@ -106,8 +106,6 @@ class Runner(Protocol):
 
 @dataclass(slots=True)
 class _Seen:
-    """What this process remembers about one Job."""
-
     uid: str
     since: float
     events: Events | None = None
@@ -115,24 +113,24 @@ class _Seen:
     ended: JobFailed | None = None
     """A failure that the job did not report itself."""
     pending: JobRunning[Any] = field(default_factory=lambda: JobRunning(None))
-    """The answer until the container runs."""
+    """The state to report until the container runs."""
     told: frozenset[str] = frozenset()
     """The state of the container for which `on_end` was called last."""
     offered: JobAccess | None = None
-    """What its Secret has, or cannot get; None until that was read."""
+    """The access that is in the Job's Secret, or that cannot be written there. None until the Secret is read."""
     secrets: set[str] = field(default_factory=set)
-    """All that the job may know."""
+    """Every secret that the job may know, to be redacted from its output."""
 
     @property
     def answer(self) -> Any:
         return self.ended or (self.pending if self.events is None else self.events.facts)
 
     def is_close(self, now: float) -> bool:
-        """True if its container may start or end soon."""
-        answer = self.answer
-        if not isinstance(answer, JobRunning):
+        """Return True if the Job's container may start or end soon."""
+        state = self.answer
+        if not isinstance(state, JobRunning):
             return False
-        eta_seconds = answer.progress.eta_seconds if isinstance(answer.progress, TransferProgress) else None
+        eta_seconds = state.progress.eta_seconds if isinstance(state.progress, TransferProgress) else None
         return now - self.since < CLOSE_SECONDS or (eta_seconds is not None and eta_seconds < CLOSE_SECONDS)
 
 
@@ -172,45 +170,43 @@ class KubeJobs:
         """Start no more Jobs and call `on_end` no more."""
         self._closed.set()
 
-    # Observing a Job.
-
     def observe(self, key: Key, access: JobAccess | None) -> Any:
         with _as_unavailable():
             job = self._api.get(self._path("jobs", self._name(key)))
             if job is None or "deletionTimestamp" in job["metadata"]:
                 self._seen.pop(key, None)
                 return JobAbsent()
-            seen = self._seen.get(key)
-            if seen is None or seen.uid != job["metadata"]["uid"]:
-                seen = self._seen[key] = _Seen(job["metadata"]["uid"], self._clock())
+            tracked = self._seen.get(key)
+            if tracked is None or tracked.uid != job["metadata"]["uid"]:
+                tracked = self._seen[key] = _Seen(job["metadata"]["uid"], self._clock())
             if access is None:  # its log is not read, because the secrets to remove from it are not known
-                return seen.answer
-            if isinstance(seen.answer, JobRunning):
-                self._renew(job, seen, access)
-                if not self._look(job, seen):
+                return tracked.answer
+            if isinstance(tracked.answer, JobRunning):
+                self._renew(job, tracked, access)
+                if not self._look(job, tracked):
                     return JobAbsent()
-            return seen.answer
+            return tracked.answer
 
-    def _renew(self, job: Raw, seen: _Seen, access: JobAccess) -> None:
-        """Write the S3 keys of `access` into the Job's Secret, if they are new (jobs/credential_renewal.py). If that fails, the job
-        ends when its keys expire, and the next attempt has the new ones."""
-        seen.secrets.update(access.secrets())
-        if seen.offered is not None and not new_keys(seen.offered, access):
+    def _renew(self, job: Raw, tracked: _Seen, access: JobAccess) -> None:
+        """Write any new S3 keys of `access` into the Job's Secret (see jobs/credential_renewal.py). If that fails, the
+        job ends when its keys expire, and the next attempt has the new ones."""
+        tracked.secrets.update(access.secrets())
+        if tracked.offered is not None and not new_keys(tracked.offered, access):
             return
         name, path = job["metadata"]["name"], self._secret_path(job)
         try:
             if (secret := self._api.get(path)) is None:
                 return
             content = b64decode(secret["data"]["job.json"])
-            seen.secrets.update(Job.model_validate_json(content).secrets())
+            tracked.secrets.update(Job.model_validate_json(content).secrets())
             if file := renewed_file(content, access):
                 self._api.merge_patch(path, {"data": {"job.json": b64encode(file).decode()}})
-            seen.offered = Job.model_validate_json(file or content).access
+            tracked.offered = Job.model_validate_json(file or content).access
         except (KeyError, ValueError):
-            seen.offered = access
+            tracked.offered = access
             log.warning("Job %s gets no new S3 credentials: its job file is from another version", name)
         except Permanent as error:
-            seen.offered = access
+            tracked.offered = access
             log.warning(
                 "Job %s does not get the new S3 credentials, and starts again when its own expire. The operator needs"
                 " permission to patch Secrets in its namespace, and Jobs of earlier releases cannot be changed (HTTP"
@@ -225,94 +221,94 @@ class KubeJobs:
         [volume] = [each for each in job["spec"]["template"]["spec"]["volumes"] if each["name"] == JOB_VOLUME]
         return secret_path(self._namespace, volume["secret"]["secretName"])
 
-    def _look(self, job: Raw, seen: _Seen) -> bool:
-        """Update `seen` from the Pod and its log. Returns False if the Job has no Secret."""
+    def _look(self, job: Raw, tracked: _Seen) -> bool:
+        """Update `tracked` from the Pod and its log. Return False if the Job has no Secret."""
         pod = max(self._pods(job), key=lambda each: str(each["metadata"]["creationTimestamp"]), default=None)
         state = _state(pod)
         if pod is None or not state.keys() & {"running", "terminated"}:
-            return self._not_started(job, pod, state, seen)
-        events = seen.events = seen.events or Events(self._kind, ())
-        events.hide(seen.secrets)
-        ended = state.get("terminated")
-        said = str((ended or {}).get("message", "")).encode().splitlines()
+            return self._not_started(job, pod, state, tracked)
+        events = tracked.events = tracked.events or Events(self._kind, ())
+        events.hide(tracked.secrets)
+        terminated = state.get("terminated")
+        lines = str((terminated or {}).get("message", "")).encode().splitlines()
         evicted = _condition(pod, "DisruptionTarget")
         try:
             # The log is read last: it has the full event, which the termination message may have shortened.
-            said += self._api.log(self._path("pods", pod["metadata"]["name"]), _container(pod), LOG_LINES).splitlines()
+            lines += self._api.log(self._path("pods", pod["metadata"]["name"]), _container(pod), LOG_LINES).splitlines()
         except CinderbankError as error:
             log.debug("no log of Pod %s: %s", pod["metadata"]["name"], error.message)
-            if ended is None:
+            if terminated is None:
                 events.is_unreadable()
-            if ended is None and evicted is not None:
-                seen.ended = _lost(f"Pod {pod['metadata']['name']} was evicted, and its node does not answer")
-        for line in said:
+            if terminated is None and evicted is not None:
+                tracked.ended = _lost(f"Pod {pod['metadata']['name']} was evicted, and its node does not answer")
+        for line in lines:
             if line.startswith(b'{"event":'):
                 events.read(line)
-        if ended is not None:
-            code = int(ended["exitCode"])
+        if terminated is not None:
+            code = int(terminated["exitCode"])
             if code != ENDED and code - 128 in [*Signals]:
                 code = 128 - code
-            others = dict.fromkeys(line.decode(errors="replace") for line in said if not line.startswith(b"{"))
+            others = dict.fromkeys(line.decode(errors="replace") for line in lines if not line.startswith(b"{"))
             events.end(code, describe_end(self._kind, code, [*others][-KEPT_LINES:]))
             has_died = isinstance(events.facts, JobFailed) and events.facts.reason == self._kind.reason("{}Died")
             if has_died and (evicted is not None or code == ENDED):
-                why = (evicted or {}).get("message") or "it received SIGTERM"
-                seen.ended = _lost(f"Pod {pod['metadata']['name']} was evicted or deleted: {why}")
+                cause = (evicted or {}).get("message") or "it received SIGTERM"
+                tracked.ended = _lost(f"Pod {pod['metadata']['name']} was evicted or deleted: {cause}")
         return True
 
-    def _not_started(self, job: Raw, pod: Raw | None, state: Raw, seen: _Seen) -> bool:
+    def _not_started(self, job: Raw, pod: Raw | None, state: Raw, tracked: _Seen) -> bool:
+        """Record why the container does not run, or that it never will. Return False if the Job has no Secret."""
         name = job["metadata"]["name"]
         end = next((found for each in ("Complete", "Failed") if (found := _condition(job, each))), None)
         if end is not None:
-            why = _pod_problem(pod) or end.get("message") or end["type"]
-            seen.ended = _lost(f"Job {name} has ended without a result: {why}")
+            cause = _pod_problem(pod) or end.get("message") or end["type"]
+            tracked.ended = _lost(f"Job {name} has ended without a result: {cause}")
             return True
         if self._api.get(self._secret_path(job)) is None:
             return False
         if job["spec"].get("suspend"):
-            seen.since = self._clock()
-            seen.pending = JobRunning(None, waiting=f"Job {self._namespace}/{name} is suspended", is_suspended=True)
+            tracked.since = self._clock()
+            tracked.pending = JobRunning(None, waiting=f"Job {self._namespace}/{name} is suspended", is_suspended=True)
             return True
-        age, volume_id = self._clock() - seen.since, job["metadata"].get("annotations", {}).get(VOLUME_ID)
+        age, volume_id = self._clock() - tracked.since, job["metadata"].get("annotations", {}).get(VOLUME_ID)
         unattached, refusal = self._attachment(pod, volume_id) if volume_id else ("", "")
         problem = refusal or _pod_problem(pod)
         if not problem and (pod is None or age > MOUNT_SECONDS):
             problem = self._last_warning(pod or job)
         usual = "it has no Pod" if pod is None else f"its Pod is {state.get('waiting', {}).get('reason', 'Pending')}"
-        why = problem or f"{usual}; see kubectl -n {self._namespace} describe job {name}"
+        cause = problem or f"{usual}; see kubectl -n {self._namespace} describe job {name}"
         if unattached:
-            why = f"{unattached}: {problem or 'the CSI driver has not answered yet'}"
-        seen.pending = JobRunning(None, waiting=why, is_starting=not problem)
+            cause = f"{unattached}: {problem or 'the CSI driver has not answered yet'}"
+        tracked.pending = JobRunning(None, waiting=cause, is_starting=not problem)
         if not volume_id and age > START_SECONDS:  # with a device, spec.timeouts.attach limits this
-            seen.ended = JobFailed("PodNotStarted", f"the Pod of Job {name} has not started: {why}", retryable=True)
+            tracked.ended = JobFailed(
+                "PodNotStarted", f"the Pod of Job {name} has not started: {cause}", retryable=True
+            )
         return True
 
     def _attachment(self, pod: Raw | None, volume_id: str) -> tuple[str, str]:
-        """Return that the volume is not attached to the Pod's node, and the driver's error. Both are empty if it is, or
-        if the Pod has no node."""
+        """Return a "not attached" message and the CSI error; both empty if attached, or if the Pod has no node."""
         node = None if pod is None else pod["spec"].get("nodeName")
         if node is None:
             return "", ""
-        # Kubernetes names a VolumeAttachment so (getAttachmentName in pkg/volume/csi/csi_attacher.go).
+        # This is how Kubernetes names a VolumeAttachment (getAttachmentName in pkg/volume/csi/csi_attacher.go).
         name = "csi-" + hashlib.sha256(f"{volume_id}{CSI_DRIVER}{node}".encode()).hexdigest()
         status = (self._api.get(f"/apis/storage.k8s.io/v1/volumeattachments/{name}") or {}).get("status", {})
         if status.get("attached"):
             return "", ""
         return f"volume {volume_id} is not attached to node {node}", status.get("attachError", {}).get("message", "")
 
-    def _last_warning(self, about: Raw) -> str:
+    def _last_warning(self, raw: Raw) -> str:
         """Return the newest warning about a Job or Pod. Only an Event says that a quota or a webhook refuses a Pod, or
         that a mount fails. Empty if there is none, or if Events cannot be read."""
         path = events_path(self._namespace)
         try:
-            found = list(self._api.list_all(path, "", f"regarding.uid={about['metadata']['uid']},type=Warning"))
+            found = list(self._api.list_all(path, "", f"regarding.uid={raw['metadata']['uid']},type=Warning"))
         except CinderbankError as error:
             log.debug("cannot list Events: %s", error.message)
             return ""
         newest = max(found, key=lambda each: str(each["metadata"].get("creationTimestamp")), default={})
         return _words(newest, "reason", "note")
-
-    # Starting and ending a Job.
 
     def start(self, key: Key, access: JobAccess, request: Request) -> None:
         kind = self._kind
@@ -347,7 +343,6 @@ class KubeJobs:
                 raise
 
     def forget(self, key: Key) -> None:
-        """As `Jobs.forget`; also for a deleted object."""
         with self._lock:
             self._slots.leave(key)
         self._end(key)
@@ -355,7 +350,7 @@ class KubeJobs:
 
     def _end(self, key: Key) -> None:
         """Delete the Job. Returns when it is gone, which is after its process has ended."""
-        path, until = self._path("jobs", self._name(key)), time.monotonic() + END_SECONDS
+        path, deadline = self._path("jobs", self._name(key)), time.monotonic() + END_SECONDS
         with _as_unavailable():
             job = found = self._api.get(path)
             while job is not None and found is not None and found["metadata"]["uid"] == job["metadata"]["uid"]:
@@ -366,13 +361,13 @@ class KubeJobs:
                     self._delete(found)
                 elif (datetime.now(UTC) - datetime.fromisoformat(deleted_at)).total_seconds() > FORCE_SECONDS:
                     self._force(found)
-                if time.monotonic() > until:
+                if time.monotonic() > deadline:
                     raise Unavailable(f"the Pod of Job {self._name(key)} is still terminating", reason="PodEnding")
                 time.sleep(0.1)
                 found = self._api.get(path)
 
     def _holds_nothing(self, job: Raw) -> bool:
-        """True if its container has terminated, and its Pod has no device to release."""
+        """Return True if the Job's container has terminated, and its Pod has no device to release."""
         states = [] if VOLUME_ID in job["metadata"].get("annotations", {}) else [*map(_state, self._pods(job))]
         return bool(states) and all("terminated" in each for each in states)
 
@@ -389,8 +384,8 @@ class KubeJobs:
             self._api.delete(self._path("pods", metadata["name"]), metadata["uid"], gracePeriodSeconds=0)
 
     def _job(self, key: Key, access: JobAccess, template: Raw, secret: str) -> Raw:
-        """Return the Job. All fields of the template that are not set here are kept: they belong to the administrator."""
-        # With the PodTemplate, an uninstall deletes the Jobs, and with these the Secrets.
+        """Return the Job's manifest. Fields of the template that are not set here belong to the administrator."""
+        # The PodTemplate owns the Jobs, so an uninstall deletes them and their Secrets.
         owner = {"apiVersion": "v1", "kind": "PodTemplate", "name": TEMPLATE, "uid": template["metadata"]["uid"]}
         template = copy.deepcopy(template["template"])
         labels = {KIND_LABEL: self._kind.name, NAMESPACE_LABEL: key.namespace}
@@ -404,11 +399,11 @@ class KubeJobs:
         container["terminationMessagePolicy"] = "FallbackToLogsOnError"
         container.setdefault("volumeMounts", []).append({"name": JOB_VOLUME, "mountPath": JOB_FOLDER, "readOnly": True})
         if not any(isinstance(bank.credentials, WebIdentity) for bank in access.banks):
-            # The token opens the roles of all namespaces, so only a Job that needs it has it.
+            # The token can assume the roles of all namespaces, so only a Job that needs it has it.
             for part, name in ((pod, "volumes"), (container, "volumeMounts")):
                 part[name] = [each for each in part[name] if each["name"] != IDENTITY_VOLUME]
-        given = [each for each in container.get("env", []) if each["name"] not in TUNING]
-        container["env"] = [*given, *({"name": name, "value": value} for name, value in TUNING.items())]
+        template_env = [each for each in container.get("env", []) if each["name"] not in TUNING]
+        container["env"] = [*template_env, *({"name": name, "value": value} for name, value in TUNING.items())]
         # There must be no second Pod, because it would write under the names of the same attempt. The policy adds the exit
         # code to the Job's condition, which outlives the Pod.
         codes = {"containerName": container["name"], "operator": "NotIn", "values": [0]}
@@ -430,18 +425,16 @@ class KubeJobs:
             },
         }
 
-    # Limits, and the objects that wait for a slot.
-
     def _unfinished(self) -> list[Raw]:
         jobs = self._api.list_all(self._path("jobs"), f"{KIND_LABEL}={self._kind.name}")
         return [job for job in jobs if not _condition(job, "Complete") and not _condition(job, "Failed")]
 
     def _watch(self) -> None:
-        """Call `on_end` until `close`. It decides nothing: the tick of the object observes the Job itself."""
+        """Poll the Jobs and call `on_end` until `close`. This only wakes objects; each observes its Job itself."""
         is_first = True
         while not self._closed.wait(self._watch_seconds()):
-            seen = {key: each.uid for key, each in self._seen.copy().items() if isinstance(each.answer, JobRunning)}
-            if not seen and not self._slots.waiting and not is_first:
+            tracked = {key: each.uid for key, each in self._seen.copy().items() if isinstance(each.answer, JobRunning)}
+            if not tracked and not self._slots.waiting and not is_first:
                 continue
             try:
                 self._tell_of_containers()
@@ -455,7 +448,7 @@ class KubeJobs:
                 log.exception("cannot read the list of Jobs")
                 continue
             unfinished = {job["metadata"]["uid"] for job in jobs}
-            ended = [key for key, uid in seen.items() if uid not in unfinished]
+            ended = [key for key, uid in tracked.items() if uid not in unfinished]
             if is_first:  # the object of a Job may have been deleted while no operator was running
                 ended += [key for job in jobs if (key := _owner(job)) is not None and key not in self._seen]
                 is_first = False
@@ -463,25 +456,25 @@ class KubeJobs:
                 self._on_end(each)
 
     def _watch_seconds(self) -> float:
-        """A single young Job is polled most often, because the delay would be a large part of its time."""
-        waits = [poll_seconds(self._clock() - seen.since) for _, seen in self._close().values()]
+        """Return the poll interval. It is shortest for a single young Job, where a delay would matter most."""
+        waits = [poll_seconds(self._clock() - tracked.since) for _, tracked in self._close().values()]
         return min(sum(waits), WATCH_SECONDS / 2) if waits else WATCH_SECONDS
 
     def _close(self) -> dict[str, tuple[Key, _Seen]]:
-        """The Jobs whose container may start or end soon, by their uid."""
+        """Return the Jobs whose container may start or end soon, by their uid."""
         now = self._clock()
         return {each.uid: (key, each) for key, each in self._seen.copy().items() if each.is_close(now)}
 
     def _tell_of_containers(self) -> None:
-        """Call `on_end` once for each container that has started, and once when it has ended. One request serves all."""
-        if not (close := self._close()):
+        """Call `on_end` once when a container has started, and once when it has ended. One request covers all Pods."""
+        if not (changing := self._close()):
             return
         for pod in self._api.list_all(self._path("pods"), f"{KIND_LABEL}={self._kind.name}"):
-            if (found := close.get(pod["metadata"]["labels"].get("batch.kubernetes.io/controller-uid"))) is None:
+            if (found := changing.get(pod["metadata"]["labels"].get("batch.kubernetes.io/controller-uid"))) is None:
                 continue
-            (key, seen), state = found, frozenset(_state(pod).keys() & {"running", "terminated"})
-            if state and state != seen.told:
-                seen.told = state
+            (key, tracked), state = found, frozenset(_state(pod).keys() & {"running", "terminated"})
+            if state and state != tracked.told:
+                tracked.told = state
                 self._on_end(key)
 
     def _name(self, key: Key) -> str:
@@ -494,8 +487,8 @@ class KubeJobs:
 
 def _add_device(job: Raw, device: Device, *, writes: bool) -> None:
     pod = job["spec"]["template"]["spec"]
-    claim = {"claimName": device.claim, "readOnly": not writes}
-    pod["volumes"].append({"name": DEVICE_VOLUME, "persistentVolumeClaim": claim})
+    pvc = {"claimName": device.claim, "readOnly": not writes}
+    pod["volumes"].append({"name": DEVICE_VOLUME, "persistentVolumeClaim": pvc})
     pod["containers"][0]["volumeDevices"] = [{"name": DEVICE_VOLUME, "devicePath": device.path}]
     pod.setdefault("securityContext", {}).setdefault("supplementalGroups", [DISK_GROUP])
     job["metadata"]["annotations"][VOLUME_ID] = device.volume_id
@@ -508,8 +501,7 @@ def _running(jobs: list[Raw]) -> Running:
 
 @contextmanager
 def _as_unavailable() -> Iterator[None]:
-    """Raise permanent errors as Unavailable: a missing right, a quota or an invalid template must not end a backup, since
-    an administrator can correct it."""
+    """Raise permanent errors as Unavailable. A fixable permission, quota or template must not fail a backup."""
     try:
         yield
     except Permanent as error:
@@ -547,7 +539,7 @@ def _container(pod: Raw) -> str:
 
 
 def _state(pod: Raw | None) -> Raw:
-    """Return the state of that container (`waiting`, `running` or `terminated`); empty if it is unknown."""
+    """Return the state of the job's container (`waiting`, `running` or `terminated`); empty if it is unknown."""
     if pod is None:
         return {}
     found = {each["name"]: each.get("state") or {} for each in pod["status"].get("containerStatuses") or ()}
@@ -557,7 +549,7 @@ def _state(pod: Raw | None) -> Raw:
 
 
 def _pod_problem(pod: Raw | None) -> str:
-    """Return what the status of a Pod says against its start; empty if nothing."""
+    """Return why the Pod does not start, according to its status; empty if that shows no problem."""
     status = (pod or {}).get("status", {})
     containers = [*(status.get("initContainerStatuses") or ()), *(status.get("containerStatuses") or ())]
     waits = [(each.get("state") or {}).get("waiting") for each in containers]
@@ -565,8 +557,8 @@ def _pod_problem(pod: Raw | None) -> str:
     return _words(unusual or _condition(pod, "PodScheduled", "False") or status, "reason", "message")
 
 
-def _words(found: Raw, *keys: str) -> str:
-    return " ".join(str(found[key]) for key in keys if found.get(key))
+def _words(raw: Raw, *keys: str) -> str:
+    return " ".join(str(raw[key]) for key in keys if raw.get(key))
 
 
 def _condition(raw: Mapping[str, Any] | None, kind: str, status: str = "True") -> Raw | None:

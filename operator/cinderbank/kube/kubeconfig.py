@@ -1,4 +1,4 @@
-"""Merges the files of a kubeconfig as kubectl does, and says what is wrong with them. No message quotes a credential."""
+"""Merges and validates the files of a kubeconfig as kubectl does. No error message quotes a credential."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ class Kubeconfig:
 
     @property
     def warning(self) -> str:
-        """Names the context if the order of the files affects it. Otherwise it is empty."""
+        """A warning if the chosen context depends on the order of the files; otherwise empty."""
         used = zip(_KINDS, (self._name, self._cluster, self._user), strict=True)
         subjects = ["current-context"] if self._has_rival_context else []
         subjects += [f"{kind} {name!r}" for kind, name in used if (kind, name) in self._conflicts]
@@ -73,7 +73,7 @@ class Kubeconfig:
         return str(self._context.get("namespace") or "default")
 
     def configure(self, configuration: Configuration) -> str:
-        """Sets the server and the credentials. Returns what they are, for the message if the server refuses them."""
+        """Set the server and the credentials. Return their description, for the error if the server rejects them."""
         lists = {f"{kind}s": list(entries.values()) for kind, entries in self._entries.items()}
         try:
             name = self._entries["context"][self._name].value["name"]
@@ -97,8 +97,8 @@ class Kubeconfig:
         return f"context {self._name!r} of {self._paths} {self._identity(bool(token or configuration.cert_file))}"
 
     def _cluster_for_library(self) -> Any:
-        """The library looks for the user's certificate, key and plugin next to the file of the cluster. So the cluster
-        gets the file of the user, after its own path is resolved."""
+        """Return the cluster's entry with an absolute CA path, attributed to the file of the user's entry. The library
+        resolves the user's certificate, key and plugin relative to the cluster's file."""
         entry, section = self._entries["cluster"][self._cluster], dict(self._section("cluster", self._cluster))
         if authority := section.get("certificate-authority"):
             section["certificate-authority"] = os.path.abspath(Path(entry.path).parent / authority)
@@ -116,19 +116,19 @@ class Kubeconfig:
         return f"has the user {name!r}, " + (f"whose {found} gave no credentials" if found else "without credentials")
 
     def _check_certificates(self, configuration: Any) -> None:
-        tls, what = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), "certificate-authority is not a PEM certificate"
+        tls, hint = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), "certificate-authority is not a PEM certificate"
         try:
             if configuration.ssl_ca_cert and configuration.verify_ssl:
                 tls.load_verify_locations(configuration.ssl_ca_cert)
-            what = "client-certificate and client-key are not a matching pair of unencrypted PEM files"
+            hint = "client-certificate and client-key are not a matching pair of unencrypted PEM files"
             if configuration.cert_file:
                 tls.load_cert_chain(configuration.cert_file, configuration.key_file, password="")
         except OSError as error:
-            why = what if isinstance(error, ssl.SSLError) else f"a certificate or key cannot be read: {error.strerror}"
+            why = hint if isinstance(error, ssl.SSLError) else f"a certificate or key cannot be read: {error.strerror}"
             raise self._unusable(f"context {self._name!r}: {why}") from None
 
     def _merged(self, kind: str) -> dict[str, Any]:
-        """The first entry of each name. It keeps its file, to which the paths in it are relative."""
+        """Return the first entry of each name with its file, to which its paths are relative. Record conflicts."""
         found: dict[str, Any] = {}
         for path, content in self._files.items():
             entries = content.get(f"{kind}s") or []
@@ -149,27 +149,27 @@ class Kubeconfig:
         return section
 
     def _save(self) -> None:
-        """Stores a token that the library has refreshed, because a refresh token may work only once."""
+        """Store a token that the library has refreshed, because a refresh token may work only once."""
         user = self._entries["user"][self._user]
         content = _read(user.path)  # kubectl may have changed it meanwhile
         users = [user.value if each["name"] == user.value["name"] else each for each in content.get("users") or []]
         if users and users != content["users"]:
             Path(user.path).write_text(kube_yaml.dump(content | {"users": users}))
 
-    def _unusable(self, why: str) -> InvalidSpec:
-        return InvalidSpec(f"cannot use the kubeconfig {self._paths} ({why})")
+    def _unusable(self, problem: str) -> InvalidSpec:
+        return InvalidSpec(f"cannot use the kubeconfig {self._paths} ({problem})")
 
 
 def default_of_library() -> str:
-    """The files that kopf would read: KUBECONFIG as it was at the start of the process, or ~/.kube/config."""
+    """Return the files that kopf would read: KUBECONFIG as it was at the start of the process, or ~/.kube/config."""
     return str(_library.KUBE_CONFIG_DEFAULT_LOCATION)
 
 
 def _existing_files(paths: str) -> list[str]:
-    """Returns the files in the order of their precedence."""
-    named = [paths] if os.path.exists(paths) else paths.split(os.pathsep)  # --kubeconfig may name a file with a colon
+    """Return the files in the order of their precedence."""
+    given = [paths] if os.path.exists(paths) else paths.split(os.pathsep)  # --kubeconfig may name a file with a colon
     # kubectl does not expand ~, so such a file must not override those that kubectl reads.
-    return [path for path in dict.fromkeys([*named, *map(os.path.expanduser, named)]) if os.path.exists(path)]
+    return [path for path in dict.fromkeys([*given, *map(os.path.expanduser, given)]) if os.path.exists(path)]
 
 
 def _read(path: str) -> dict[str, Any]:

@@ -1,9 +1,9 @@
 """The Lease in the operator's own namespace: of several operators, only the one that holds it works.
 
-`kubernetes.leaderelection` trusts the wall clock, waits for a lost answer without a limit, and never releases a Lease.
+`kubernetes.leaderelection` trusts the wall clock, waits forever for a lost response, and never releases a Lease.
 
-Correctness does not depend on the Lease: a request that is already on its way cannot be called back. Every write to the
-status has the version that it is based on, and whatever a tick creates is found by its tag.
+Correctness does not depend on the Lease: a request that is already in flight cannot be canceled. Every write to the
+status has the version that it is based on, and whatever a reconciliation creates is found by its tag.
 """
 
 from __future__ import annotations
@@ -30,18 +30,19 @@ NAME = "cinderbank-operator"
 
 # The durations of Kubernetes' own controllers.
 LEASE_SECONDS = 15.0
-"""A standby takes the Lease when it has not changed for this long."""
+"""Another operator takes the Lease when it has not changed for this long."""
 LIFE_SECONDS = 10.0
-"""A leader ends this long after the start of its last successful renewal. The difference is for requests on their way."""
+"""A leader exits this long after its last successful renewal began. The rest of the Lease covers requests in flight."""
 RENEW_SECONDS = 2.0
 LOOK_SECONDS = 1.0
-"""The interval at which a standby reads the Lease, and a leader repeats a renewal that failed."""
+"""The interval at which a waiting operator reads the Lease, and a leader retries a failed renewal."""
 REQUEST_SECONDS = 2.0
-"""Timeout for connecting and for an answer. A leader can try again before its time is over."""
+"""The connect and read timeout. It leaves a leader time to retry before its deadline."""
 
 
 def may_hold(holder: str | None, me: str, *, leads: bool, unchanged_seconds: float) -> bool:
-    """True if `me` may write its name into the Lease. `holder` is None if there is no Lease, empty if it was released.
+    """Return True if `me` may write its name into the Lease. `holder` is None if there is no Lease, empty if it was
+    released.
 
     `unchanged_seconds` is how long this process has seen the Lease as it is, by its own monotonic clock.
     """
@@ -53,7 +54,7 @@ def may_hold(holder: str | None, me: str, *, leads: bool, unchanged_seconds: flo
 
 
 def end_process_after(seconds: float) -> None:
-    """Ends this process with exit code 14 (SIGALRM) after `seconds`, unless it is called again before; 0 cancels.
+    """End this process with exit code 14 (SIGALRM) after `seconds`, unless it is called again before; 0 cancels.
 
     The kernel does it: no blocked thread can delay it, and a process that was stopped for longer (SIGSTOP, a frozen
     container) ends when it continues.
@@ -98,26 +99,26 @@ class Lease:
         self._thread = threading.Thread(target=self._renew, name="lease", daemon=True)
 
     def hold(self) -> bool:
-        """Takes or renews the Lease. Returns False if another process holds it.
+        """Take or renew the Lease. Return False if another process holds it.
 
         Raises what requests to the API server raise, Conflict if another process was faster. The Lease may be taken all
         the same; the next call finds that out.
         """
-        found = self._api.get(self._path)
-        version = None if found is None else found["metadata"]["resourceVersion"]
+        lease = self._api.get(self._path)
+        version = None if lease is None else lease["metadata"]["resourceVersion"]
         if version != self._version:
             self._version, self._unchanged_since = version, self._clock()
-        holder = _holder(found)
+        holder = _holder(lease)
         began_at = self._clock()
         if not may_hold(holder, self.me, leads=self.leads, unchanged_seconds=began_at - self._unchanged_since):
             return False
         if self.leads:
-            self._write(found, self.me)
+            self._write(lease, self.me)
             self._live_from(began_at)
             return True
-        self._live_from(began_at)  # first the limit, then the request: the process may be stopped in between
+        self._live_from(began_at)  # before the request, because the process may be stopped in between
         try:
-            self._write(found, self.me)
+            self._write(lease, self.me)
         except CinderbankError:
             self._ends_at = float("inf")
             self._end_after(0)
@@ -130,26 +131,26 @@ class Lease:
         self._end_after(self._ends_at - self._clock())
 
     def check(self) -> None:
-        """Ends this process if its time is over. Call it before each request: when a stopped process continues, its
-        threads may run for a moment before the signal of `end_process_after` is handled."""
+        """Exit the process if the renewal deadline has passed. Call it before each request: when a stopped process
+        continues, its threads may run for a moment before the signal of `end_process_after` is handled."""
         if self._clock() >= self._ends_at:
             os._exit(signal.SIGALRM)
 
-    def _write(self, found: Raw | None, holder: str) -> None:
-        now = datetime.now(UTC).isoformat(timespec="microseconds").replace("+00:00", "Z")  # for people
+    def _write(self, lease: Raw | None, holder: str) -> None:
+        now = datetime.now(UTC).isoformat(timespec="microseconds").replace("+00:00", "Z")  # informational only
         spec: dict[str, Any] = {"holderIdentity": holder, "renewTime": now, "leaseDurationSeconds": int(LEASE_SECONDS)}
         if not self.leads:
             spec["acquireTime"] = now
-        if found is None:
+        if lease is None:
             kind = {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease"}
             written = self._api.create(self._collection, {**kind, "metadata": {"name": NAME}, "spec": spec})
         else:
-            version = {"resourceVersion": found["metadata"]["resourceVersion"]}
+            version = {"resourceVersion": lease["metadata"]["resourceVersion"]}
             written = self._api.merge_patch(self._path, {"metadata": version, "spec": spec})
         self._version, self._unchanged_since = written["metadata"]["resourceVersion"], self._clock()
 
     def wait(self, stop: threading.Event) -> bool:
-        """Stands by until this process leads; from then on a thread renews the Lease. Returns False if `stop` was set."""
+        """Block until this process leads, and start a thread that renews the Lease. Return False if `stop` was set."""
         log.info("standing by as %s", self.me)
         while not stop.is_set():
             try:
@@ -169,7 +170,7 @@ class Lease:
         return False
 
     def problems(self) -> list[str]:
-        """Returns why this process could not take over now."""
+        """Return why this process could not take over now."""
         return [self._problem] if self._problem else []
 
     def _renew(self) -> None:
@@ -189,17 +190,15 @@ class Lease:
                 )  # fmt: skip
 
     def release(self) -> None:
-        """Lets a standby take over at once. Call it when this process has ended all its work.
-
-        The process must end now: LIFE_SECONDS after the last renewal it is ended.
-        """
+        """Release the Lease, so that another operator can take over at once. Call this after all work has ended, and
+        then exit: the process is still terminated `RENEW_DEADLINE_SECONDS` after its last renewal."""
         self._released.set()
         if self._thread.is_alive():
             self._thread.join(LIFE_SECONDS)
         try:
-            found = self._api.get(self._path)
-            if _holder(found) == self.me:
-                self._write(found, "")
+            lease = self._api.get(self._path)
+            if _holder(lease) == self.me:
+                self._write(lease, "")
                 log.info("released the Lease")
         except CinderbankError as error:
             log.warning(

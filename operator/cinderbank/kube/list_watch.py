@@ -1,4 +1,4 @@
-"""Follows one collection of the API server: lists it, and then watches it from the resourceVersion of the list."""
+"""Lists the objects under one API path, and then watches them from the resourceVersion of the list."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from cinderbank.kube.objects import Raw
 
 
 class ListWatch(ABC):
-    """A subclass says what to keep of the objects, and when to retry."""
+    """A list-and-watch loop. A subclass decides what to keep of the objects, and when to retry."""
 
     def __init__(self, api: KubeApi, path: str, watch_seconds: int, version: str | None = None) -> None:
         self._api = api
@@ -30,7 +30,7 @@ class ListWatch(ABC):
             stop.wait(max(0.0, started_at + seconds - time.monotonic()))  # a proxy may end each watch at once
 
     def run_once(self) -> float:
-        """One round: lists if needed, and watches until the server ends the watch. Returns the result of `_on_end`."""
+        """List if needed, and watch until the server ends the watch. Return the retry interval from `_on_end`."""
         try:
             if self._version is None:
                 self._version = self._list()
@@ -47,12 +47,12 @@ class ListWatch(ABC):
 
     @abstractmethod
     def _list(self) -> str:
-        """Reads all objects, and returns the resourceVersion of the list."""
+        """Read all objects, and return the resourceVersion of the list."""
 
     @abstractmethod
     def _on_change(self, change: str, raw: Raw) -> None:
-        """`change` is ADDED, MODIFIED, DELETED or BOOKMARK."""
+        """Handle a watch event. `change` is ADDED, MODIFIED, DELETED or BOOKMARK."""
 
     @abstractmethod
     def _on_end(self, error: Exception | None) -> float:
-        """Returns the minimum seconds from the start of this round to that of the next. May reset `_version`."""
+        """Return the minimum seconds from the start of this round to that of the next. May reset `_version`."""

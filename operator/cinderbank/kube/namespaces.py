@@ -1,8 +1,8 @@
-"""Knows which of CINDERBANK_NAMESPACES can be served, so that one that goes away stops no other.
+"""Tracks which of CINDERBANK_NAMESPACES can be served, so that the loss of one does not stop the others.
 
-A deleted namespace takes the operator's RoleBinding with it, and then answers 403 like one whose rights are only missing
-for a moment. So its objects first rest, and their jobs run on. After PATIENCE they give up what others may need: job
-slots, devices and their turn. Nothing in a cloud or a bank is deleted: if they return, they continue from their status.
+A deleted namespace loses the operator's RoleBinding, and then returns 403 like one whose permissions are briefly
+missing. So its objects are first paused, and their jobs continue. After `GRACE_PERIOD` they release their job slots,
+devices and queue positions. Nothing in a cloud or a bank is deleted: if they return, they continue from their status.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ CHECK_SECONDS = 10.0
 
 
 class Namespaces:
-    """Thread-safe. Without `names` the whole cluster is served, and no namespace is ever lost.
+    """Tracks lost (unreadable) namespaces. Thread-safe. Without `names`, the whole cluster is served and none is lost.
 
     `on_change` is called with a namespace that was lost or is back; before that, `on_listed` gets its objects.
     """
@@ -55,12 +55,12 @@ class Namespaces:
         return {name: not self.is_lost(name) for name in self._names}
 
     def rest_seconds(self, name: str) -> float | None:
-        """How long the objects of a lost namespace are still kept. None if it is served."""
+        """Return the remaining grace period of a lost namespace, or None if it is served."""
         lost_at = self._lost_at.get(name)
         return None if lost_at is None else max(0.0, (lost_at + PATIENCE - self._clock.now()).total_seconds())
 
     def objects(self, kind: str) -> Iterator[Raw]:
-        """Lists a kind in all namespaces that can be served. Raises Forbidden if there is none, for example before the
+        """List a kind in all namespaces that can be served. Raises Forbidden if there is none, for example before the
         CRDs are installed, and what other failed requests raise."""
         if not self._names:
             yield from self._api.list_all(collection_path(kind, None))
@@ -77,7 +77,7 @@ class Namespaces:
             raise Forbidden(f"none of the namespaces {', '.join(self._names)} can be read")
 
     def check(self, name: str) -> float | None:
-        """Finds out whether a namespace is lost or back. Returns the seconds until the next check, if one is needed."""
+        """Check whether a namespace is lost or back. Return the seconds until the next check, if one is needed."""
         if name not in self._names:
             return None
         paths = [collection_path(each.kind, name) for each in RESOURCES if each.watched]
@@ -92,7 +92,7 @@ class Namespaces:
         return None
 
     def _regain(self, name: str, paths: Sequence[str]) -> None:
-        """A policy must see all its backups before its first tick, so the objects rest until all are listed."""
+        """List all objects of a lost namespace, then serve it again. A policy must first see all its backups."""
         self._lost_at[name] = self._clock.now()
         for path in paths:
             for raw in self._api.list_all(path):

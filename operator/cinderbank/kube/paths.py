@@ -29,12 +29,12 @@ def secret_path(namespace: str, name: str) -> str:
 
 
 def claim_path(namespace: str, name: str = "") -> str:
-    """The path of a PersistentVolumeClaim; without a name, of all claims in the namespace."""
+    """Return the path of a PVC, or without a name that of all PVCs in the namespace."""
     return f"{namespace_path(namespace)}/persistentvolumeclaims/{quote(name, safe='')}".rstrip("/")
 
 
 def persistent_volume_path(name: str = "") -> str:
-    """The path of a PersistentVolume; without a name, of all of them."""
+    """Return the path of a PersistentVolume, or without a name that of all PersistentVolumes."""
     return f"/api/v1/persistentvolumes/{quote(name, safe='')}".rstrip("/")
 
 

@@ -38,50 +38,49 @@ STATUS_LIMIT_BYTES = 16 << 10
 
 STATUS_REFUSED = "StatusRefused"
 REFUSALS = frozenset({400, 403, 413, 422})
-"""HTTP statuses for an invalid status (the CRD may be of another version), a missing right or a webhook that refuses, and
-an object that is too large."""
+"""An invalid status (perhaps for another CRD version), a missing permission, a webhook's denial, or a size limit."""
 _REFUSED = re.compile("webhook|too large")
-"""In a 500: a webhook does not answer, or etcd refuses the size."""
+"""Matches a 500 that is a refusal: a webhook does not respond, or etcd rejects the size."""
 REFUSED_AGAIN = BackoffCurve(5, 300)
 LONGEST_WAIT_SECONDS = 10.0
-"""The longest that a write waits for the limit: it occupies a worker thread."""
+"""A write waits at most this long for the rate limit, because it occupies a worker thread."""
 
 
 def apply_status(api: KubeApi, target: Mapping[str, Any], status: Mapping[str, Any]) -> dict[str, Any]:
-    """Writes a status. Raises Conflict if the object has changed since `target` was read."""
+    """Write a status. Raises Conflict if the object has changed since `target` was read."""
     metadata = {key: target["metadata"][key] for key in ("namespace", "name", "resourceVersion")}
     body = {"apiVersion": API_VERSION, "kind": target["kind"], "metadata": metadata, "status": status}
     # always /status: an apply on the main resource would create an object that is gone
     path = object_path(target["kind"], metadata["namespace"], metadata["name"])
-    answer = api.apply(f"{path}/status", body, FIELD_MANAGER)
+    updated = api.apply(f"{path}/status", body, FIELD_MANAGER)
     # An apply cannot remove what someone else has written, so the step that clears such a field would repeat for ever.
-    if foreign := _owned_fields(answer) - status.keys():
-        version = {"resourceVersion": answer["metadata"]["resourceVersion"]}
+    if foreign := _owned_fields(updated) - status.keys():
+        version = {"resourceVersion": updated["metadata"]["resourceVersion"]}
         return api.merge_patch(f"{path}/status", {"metadata": version, "status": dict.fromkeys(foreign)})
-    return answer
+    return updated
 
 
 def _owned_fields(raw: Mapping[str, Any]) -> set[str]:
-    """The fields of the status that any field manager owns."""
+    """Return the status fields that any field manager owns."""
     owned = (each.get("fieldsV1", {}).get("f:status", {}) for each in raw["metadata"].get("managedFields", ()))
     return {name.removeprefix("f:") for names in owned for name in names} & set(raw.get("status", {}))
 
 
 def add_finalizer(api: KubeApi, target: Mapping[str, Any]) -> dict[str, Any]:
-    """Adds our finalizer, which `target` must lack. Raises Conflict if the object has changed since it was read."""
+    """Add our finalizer, which `target` must lack. Raises Conflict if the object has changed since it was read."""
     present = target["metadata"].get("finalizers")
-    where = "/metadata/finalizers/-" if present else "/metadata/finalizers"
-    return _patch(api, target, {"op": "add", "path": where, "value": FINALIZER if present else [FINALIZER]})
+    path = "/metadata/finalizers/-" if present else "/metadata/finalizers"
+    return _patch(api, target, {"op": "add", "path": path, "value": FINALIZER if present else [FINALIZER]})
 
 
 def remove_finalizer(api: KubeApi, target: Mapping[str, Any]) -> dict[str, Any]:
-    """Removes our finalizer, which `target` must have. Raises Conflict if the object has changed since it was read."""
-    where = f"/metadata/finalizers/{target['metadata']['finalizers'].index(FINALIZER)}"
-    return _patch(api, target, {"op": "test", "path": where, "value": FINALIZER}, {"op": "remove", "path": where})
+    """Remove our finalizer, which `target` must have. Raises Conflict if the object has changed since it was read."""
+    path = f"/metadata/finalizers/{target['metadata']['finalizers'].index(FINALIZER)}"
+    return _patch(api, target, {"op": "test", "path": path, "value": FINALIZER}, {"op": "remove", "path": path})
 
 
 def _patch(api: KubeApi, target: Mapping[str, Any], *operations: Mapping[str, Any]) -> dict[str, Any]:
-    """Patches the object only if it is exactly as it was read; else raises Conflict."""
+    """Apply a JSON Patch. Raises Conflict if the object has changed since `target` was read."""
     metadata = target["metadata"]
     path = object_path(target["kind"], metadata["namespace"], metadata["name"])
     tests = [{"op": "test", "path": f"/metadata/{key}", "value": metadata[key]} for key in ("uid", "resourceVersion")]
@@ -89,7 +88,7 @@ def _patch(api: KubeApi, target: Mapping[str, Any], *operations: Mapping[str, An
 
 
 class WriteLimit:
-    """Allows `burst` writes at once, then `per_second`; thread-safe."""
+    """A token bucket that allows `burst` writes at once, then `per_second`. Thread-safe."""
 
     def __init__(self, per_second: float, burst: int, clock: Callable[[], float] = time.monotonic) -> None:
         self._per_second, self._burst, self._clock = per_second, burst, clock
@@ -97,7 +96,7 @@ class WriteLimit:
         self._lock = threading.Lock()
 
     def take(self, *, may_owe: bool) -> float:
-        """Returns the seconds until a write is allowed. It is counted if that is now, or with `may_owe`."""
+        """Return the seconds until a token is available. Take it if that is now, or in advance if `may_owe`."""
         with self._lock:
             now = self._clock()
             self._left = min(self._burst, self._left + (now - self._counted_at) * self._per_second)
@@ -108,10 +107,7 @@ class WriteLimit:
 
 
 class StatusWriter:
-    """Writes the status of any object; thread-safe.
-
-    `count` is called with `written`, `unchanged`, `held_back` or `refused` for each status.
-    """
+    """Writes statuses; thread-safe. `count` gets `written`, `unchanged`, `held_back` or `refused` for each one."""
 
     def __init__(
         self,
@@ -136,8 +132,7 @@ class StatusWriter:
         self._lock = threading.Lock()
 
     def write_if_worth_it(self, target: Mapping[str, Any], status: dict[str, Any]) -> dict[str, Any] | None:
-        """Writes the status if it has changed. Returns None if it has not, or if only the progress has and the last
-        write is too recent."""
+        """Write a changed status and return the object; None if it is unchanged, or a throttled progress update."""
         previous = target.get("status") or {}
         if status == previous:
             self._count("unchanged")
@@ -160,7 +155,7 @@ class StatusWriter:
             self._refused.pop(uid, None)
 
     def _progress_is_due(self, target: Mapping[str, Any], status: Mapping[str, Any]) -> bool:
-        """True at the interval if the progress grew by at least 1 %, else not before 30 s."""
+        """Return True if the progress interval has passed, and either 30 s have too or the progress grew by 1 %."""
         with self._lock:
             last = self._written.get(target["metadata"]["uid"])
         if last is None:
@@ -171,19 +166,19 @@ class StatusWriter:
         )
 
     def write_now(self, target: Mapping[str, Any], status: dict[str, Any]) -> dict[str, Any]:
-        """Writes the status. It is durable when this returns. Raises Unavailable (StatusRefused) if the API server refuses
-        it, with a growing `retry_after_seconds`, as the cause can be corrected. An Event reports the refusal, because
-        the object itself cannot. It counts for the limit, and never waits for it."""
+        """Write the status. It is durable when this returns. Raises Unavailable (StatusRefused) if the API server
+        refuses it, with a growing `retry_after_seconds`, as the cause can be corrected. An Event reports the refusal,
+        because the object itself cannot. The write counts toward the rate limit, but never waits for it."""
         self._wait_seconds(may_owe=True)
         return self._write(target, status)
 
     def _write(self, target: Mapping[str, Any], status: dict[str, Any]) -> dict[str, Any]:
         size_bytes = len(json.dumps(status))
-        if size_bytes > STATUS_LIMIT_BYTES and target["kind"] != VOLUME_STANDBY:  # that has an entry for each volume
+        if size_bytes > STATUS_LIMIT_BYTES and target["kind"] != VOLUME_STANDBY:  # a standby lists every volume
             name = target["metadata"]["name"]
             log.warning("status of %s %s is %d bytes", target["kind"], name, size_bytes)
         try:
-            answer = apply_status(self._api, target, status)
+            updated = apply_status(self._api, target, status)
         except CinderbankError as error:
             if error.status_code not in REFUSALS and not (error.status_code == 500 and _REFUSED.search(error.message)):
                 raise
@@ -192,7 +187,7 @@ class StatusWriter:
             self._written[target["metadata"]["uid"]] = self._clock()
             self._refused.pop(target["metadata"]["uid"], None)
         self._count("written")
-        return answer
+        return updated
 
     def _refusal(self, target: Mapping[str, Any], error: CinderbankError) -> Unavailable:
         uid = target["metadata"]["uid"]
@@ -205,7 +200,7 @@ class StatusWriter:
 
 
 class KubeRecords:
-    """Implements `Records` for one object, as it was read at the start of a tick."""
+    """Implements `Records` for one object, as it was read at the start of a reconciliation."""
 
     def __init__(
         self,
@@ -228,9 +223,9 @@ class KubeRecords:
         self._target = self._writer.write_now(self._target, self._status(memory, report))
 
     def publish(self, memory: Memory, report: Report) -> None:
-        answer = self._writer.write_if_worth_it(self._target, self._status(memory, report))
-        if answer is not None:
-            self._target = answer
+        updated = self._writer.write_if_worth_it(self._target, self._status(memory, report))
+        if updated is not None:
+            self._target = updated
 
     def add_finalizer(self) -> None:
         if FINALIZER not in self._finalizers():
@@ -261,11 +256,6 @@ def _percent(status: Mapping[str, Any]) -> float:
     return float(progress.get("percent", 0)) if isinstance(progress, dict) else 0.0
 
 
-# Kubernetes Events about our objects (events.k8s.io/v1): best effort, with a limited rate.
-#
-# A separate thread writes them, as an Event must neither delay nor fail a tick. The same Event of an object is not
-# repeated within REPEAT_SECONDS.
-
 REPEAT_SECONDS = 600.0
 REMEMBERED = 2000
 MOST_A_MINUTE = 300
@@ -274,7 +264,8 @@ NOTE_LIMIT = 1000
 
 
 class KubeEvents:
-    """Writes Events. `say` returns at once and never raises; Events above the rate limit are dropped."""
+    """Writes Events (events.k8s.io/v1) in its own thread, so that they neither delay nor fail a reconciliation. It
+    drops those above the rate limit, and repetitions for the same object within `REPEAT_SECONDS`."""
 
     def __init__(
         self,
@@ -298,7 +289,7 @@ class KubeEvents:
         self._thread.start()
 
     def close(self, seconds: float) -> None:
-        """Writes the waiting Events, for at most `seconds`."""
+        """Write the waiting Events, for at most `seconds`."""
         try:
             self._waiting.put_nowait(None)
         except queue.Full:
@@ -306,7 +297,7 @@ class KubeEvents:
         self._thread.join(seconds)
 
     def say(self, about: Mapping[str, Any], reason: str, message: str, *, warning: bool = False) -> None:
-        """Queues an Event about `about`, an object as the API server returns it."""
+        """Queue an Event for `about`, an object as the API server returns it. Never blocks or raises."""
         metadata = about["metadata"]
         subject = {key: metadata[key] for key in ("namespace", "name", "uid")}
         name = f"{subject['name'][:200]}.{uuid.uuid4().hex[:16]}"

@@ -1,6 +1,6 @@
-"""Reads from one of our objects what the inventory keeps of it. Pure functions.
+"""Summarizes our custom resources for the inventory. Pure functions.
 
-Anybody may have written its fields, so an unexpected value is ignored and never an error.
+Anybody may have written their fields, so an unexpected value is ignored and never an error.
 """
 
 from __future__ import annotations
@@ -60,7 +60,7 @@ RPO = "policy_rpo_seconds"
 OLDEST_POINT = "policy_oldest_recovery_point_timestamp_seconds"
 
 _run_time = lru_cache(maxsize=256)(read_run_label)
-"""Parsing it is slow, and all backups of a run have the same label."""
+"""Cached, because parsing is slow and all backups of a run have the same label."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,7 +72,7 @@ class Summary:
     phase: str
     ready: bool
     finished: bool
-    """True if the object is in a final state, cleaned up, and has not changed since: it needs no tick."""
+    """True if the object is in a final state, cleaned up, and has not changed since: it needs no reconciliation."""
     references: tuple[tuple[str, str], ...]
     """Kind and name of the objects in its namespace that it depends on."""
     policy: str = ""
@@ -82,8 +82,7 @@ class Summary:
     figures: Mapping[str, float | None] = field(default_factory=dict)
     """Only for a VolumeBackupPolicy or a VolumeStandby: the values of its metrics."""
     uncopied_since: float | None = None
-    """Only for a BackupBank with spec.copyTo: Unix time of the oldest backup without a copy; infinite if every backup
-    has one."""
+    """Only for a BackupBank with spec.copyTo: Unix time of the oldest backup without a copy; infinite if none."""
     intact: tuple[str, bool] | None = None
     """Only for a completed BankCheck of a whole bank: the completion time, and whether it found no damage."""
     version: str = ""
@@ -95,25 +94,25 @@ class Summary:
 
 
 def known_of(raw: Mapping[str, Any]) -> Summary:
-    found = typed(raw)
-    generation, deleting = found.metadata.generation, found.is_deleting
-    made = _child(found) if isinstance(found, Run) else None
+    resource = typed(raw)
+    generation, deleting = resource.metadata.generation, resource.is_deleting
+    child = _child(resource) if isinstance(resource, Run) else None
     return Summary(
         generation=generation,
         deleting=deleting,
-        phase=sys.intern(str(found.status.phase or "")) if isinstance(found, Task) else "",
-        ready=found.holds("Ready") is True,
-        finished=isinstance(found, Task) and not deleting and _is_finished(found),
-        references=tuple(dict.fromkeys((kind, sys.intern(name)) for kind, name in _references(found) if name)),
-        policy="" if made is None else sys.intern(found.metadata.labels[POLICY_LABEL]),
-        made=made,
-        figures=_figures(found) if isinstance(found, VolumeBackupPolicy) else _standby_figures(found),
-        version=_bank_version(found) if isinstance(found, BackupBank) else "",
-        is_read_only=isinstance(found, BackupBank) and is_read_only(found.spec),
-        sync_request=sync_request_of(raw) if isinstance(found, BackupBank) else "",
-        uncopied_since=_uncopied_since(found) if isinstance(found, BackupBank) else None,
-        committed=_committed(found.status) if isinstance(found, VolumeBackup) and not deleting else None,
-        intact=_intact(found) if isinstance(found, BankCheck) else None,
+        phase=sys.intern(str(resource.status.phase or "")) if isinstance(resource, Task) else "",
+        ready=resource.holds("Ready") is True,
+        finished=isinstance(resource, Task) and not deleting and _is_finished(resource),
+        references=tuple(dict.fromkeys((kind, sys.intern(name)) for kind, name in _references(resource) if name)),
+        policy="" if child is None else sys.intern(resource.metadata.labels[POLICY_LABEL]),
+        made=child,
+        figures=_figures(resource) if isinstance(resource, VolumeBackupPolicy) else _standby_figures(resource),
+        version=_bank_version(resource) if isinstance(resource, BackupBank) else "",
+        is_read_only=isinstance(resource, BackupBank) and is_read_only(resource.spec),
+        sync_request=sync_request_of(raw) if isinstance(resource, BackupBank) else "",
+        uncopied_since=_uncopied_since(resource) if isinstance(resource, BackupBank) else None,
+        committed=_committed(resource.status) if isinstance(resource, VolumeBackup) and not deleting else None,
+        intact=_intact(resource) if isinstance(resource, BankCheck) else None,
     )
 
 
@@ -122,7 +121,7 @@ def sync_request_of(bank: Mapping[str, Any]) -> str:
 
 
 def next_try_at(raw: Mapping[str, Any]) -> datetime | None:
-    """Returns when the wait of an object after an error ends."""
+    """Return when the wait of an object after an error ends."""
     found = typed(raw)
     if isinstance(found, BankCheck):
         return found.status.next_try_time
@@ -149,9 +148,9 @@ def _committed(status: VolumeBackupStatus) -> tuple[str, BackupId, str] | None:
     return sys.intern(site), BackupId(backup_id), loss.reason if loss else ""
 
 
-def _references(found: Ours) -> Iterator[tuple[str, str]]:
-    """Yields kind and name of what a spec refers to, some twice, and some with an empty name."""
-    spec = stored(found.spec.template.spec if isinstance(found, VolumeBackupPolicy) else found.spec)
+def _references(resource: Ours) -> Iterator[tuple[str, str]]:
+    """Yield kind and name of what a spec refers to, some twice, and some with an empty name."""
+    spec = stored(resource.spec.template.spec if isinstance(resource, VolumeBackupPolicy) else resource.spec)
     # A field has the same meaning in each kind that has it.
     backup, source = view(VolumeBackupSpec, spec), view(VolumeRestoreSpec, spec).source
     yield BACKUP_BANK, backup.bank_ref.name
@@ -162,11 +161,8 @@ def _references(found: Ours) -> Iterator[tuple[str, str]]:
     if source.recovery_point_ref:
         yield RECOVERY_POINT, source.recovery_point_ref.name
     yield SECRET, backup.cloud_credentials_ref.secret_name
-    if isinstance(found, BackupBank):
-        yield from _bank_references(found.spec)
-
-
-# Banks and their checks.
+    if isinstance(resource, BackupBank):
+        yield from _bank_references(resource.spec)
 
 
 def _bank_references(spec: BackupBankSpec) -> Iterator[tuple[str, str]]:
@@ -182,8 +178,8 @@ def _bank_references(spec: BackupBankSpec) -> Iterator[tuple[str, str]]:
 
 def _bank_version(bank: BackupBank) -> str:
     keys = bank.status.encryption
-    about = bank.metadata.uid, bank.metadata.generation, bank.status.bank_id, bank.holds("Stalled")
-    return repr((*about, keys and (keys.key_ids, keys.removed_key_ids)))
+    parts = bank.metadata.uid, bank.metadata.generation, bank.status.bank_id, bank.holds("Stalled")
+    return repr((*parts, keys and (keys.key_ids, keys.removed_key_ids)))
 
 
 def _uncopied_since(bank: BackupBank) -> float | None:
@@ -204,11 +200,8 @@ def _intact(check: BankCheck) -> tuple[str, bool] | None:
     return kubernetes_time(check.status.completed_time or EPOCH), check.holds("Intact") is True
 
 
-# What a policy has created.
-
-
 def child_of(raw: Mapping[str, Any]) -> Child | None:
-    """Reads a VolumeBackup or a restore drill that a policy has created; None for any other object."""
+    """Read a VolumeBackup or a restore drill that a policy has created; None for any other object."""
     is_restore = raw.get("kind") == VOLUME_RESTORE  # backups in a list have no kind
     return _child(VolumeRestore(raw) if is_restore else VolumeBackup(raw))
 
@@ -222,9 +215,9 @@ def _child(run: Run) -> Child | None:
         return None
     run_at = _run_time(labels[RUN_LABEL])
     assert run_at is not None  # is_child has read it
-    left = _left_outcome(run)
-    phase = left.phase if left else status.phase
-    state = _state(run, phase, has_ended=left is not None or _has_ended(run))
+    stuck = _left_outcome(run)
+    phase = stuck.phase if stuck else status.phase
+    state = _state(run, phase, has_ended=stuck is not None or _has_ended(run))
     is_working = state is ChildState.WORKING
     has_reason = is_drill and (not is_working or status.failures > 0)
     has_reason = has_reason or (is_working and run.holds("Stalled") is True) or state is ChildState.FAILED
@@ -242,7 +235,7 @@ def _child(run: Run) -> Child | None:
         run_at=run_at,
         state=state,
         point_at=_point_at(status.snapshot_taken_at, run_at, ended_at),
-        ended_at=ended_at or (left.at if left and left.at != EPOCH else None),
+        ended_at=ended_at or (stuck.at if stuck and stuck.at != EPOCH else None),
         hold=spec.hold,
         encrypted=source is not None and source.encrypted and status.transport != "Device",
         bank=sys.intern(spec.bank_ref.name),
@@ -267,15 +260,14 @@ def _child(run: Run) -> Child | None:
         run_size=lineage.read_count(metadata.annotations, lineage.RUN_SIZE_TAG),
         run_number=lineage.read_count(metadata.annotations, lineage.RUN_NUMBER_TAG),
         has_volume_group=lineage.GROUP_TAG in spec.tags,
-        left_kinds=tuple(each.kind for each in status.temporaries if left and each.kind in ("snapshot", "volume")),
+        left_kinds=tuple(each.kind for each in status.temporaries if stuck and each.kind in ("snapshot", "volume")),
     )
 
 
 def _left_outcome(run: Run) -> Outcome | None:
-    """The outcome of a run whose clean-up fails. That may last for days, and must not keep the volume from its next
-    backups."""
-    is_left = run.condition("CleanedUp").reason == "CleanUpFailing"
-    return outcome if is_left and (outcome := run.status.outcome) and outcome.phase else None
+    """Return the outcome of a run whose clean-up is failing. That may last days, and must not block later backups."""
+    is_stuck = run.condition("CleanedUp").reason == "CleanUpFailing"
+    return outcome if is_stuck and (outcome := run.status.outcome) and outcome.phase else None
 
 
 def _state(run: Run, phase: str | None, *, has_ended: bool) -> ChildState:
@@ -296,50 +288,45 @@ def _reason(run: Run) -> str:
 
 
 def _says_of_its_set(condition: Condition) -> str:
-    """The status of a condition, but only about the members that the set had."""
+    """Return a condition's status, counting SetPartial as "True": only the members that the set had matter."""
     return "True" if condition.reason == "SetPartial" else condition.status
 
 
-def _identity(
-    namespace: str, volume_id: str, source: SourceVolume | None, claim: ClaimStatus | None
-) -> Identity | None:
+def _identity(namespace: str, volume_id: str, source: SourceVolume | None, pvc: ClaimStatus | None) -> Identity | None:
     if source is None or not stored(source):
         return None
-    of_claim = f"{namespace}/{claim.name}" if claim and claim.name else ""
-    return identity_of(volume_id, source.name, source.metadata, of_claim)
+    pvc_name = f"{namespace}/{pvc.name}" if pvc and pvc.name else ""
+    return identity_of(volume_id, source.name, source.metadata, pvc_name)
 
 
 def _point_at(taken_at: datetime | None, run_at: datetime, ended_at: datetime | None) -> datetime:
-    """The time of the data, limited to the operator's own start and end times. The snapshot time comes from the cloud's
+    """Return the snapshot time, clamped to the operator's own start and end times. It comes from the cloud's
     clock, which may be wrong: with a clock that is ahead, one backup would be the newest for a long time."""
     point_at = run_at if taken_at is None else max(taken_at, run_at)
     return point_at if ended_at is None else min(point_at, ended_at)
 
 
-# The metrics of a policy.
-
-
 def is_late(policy: Mapping[str, Any], now: datetime) -> bool:
-    """True if a recovery point in the status of a policy is older than its spec.rpo."""
+    """Return True if a recovery point in the status of a policy is older than its spec.rpo."""
     return exceeds_rpo(_figures(VolumeBackupPolicy(policy)), now)
 
 
 def exceeds_rpo(figures: Mapping[str, float | None], now: datetime) -> bool:
-    """As `is_late`, from `Summary.figures`."""
+    """Return True if the oldest recovery point in a policy's metrics (`figures`) is older than its RPO."""
     limit_seconds, oldest = figures[RPO], figures[OLDEST_POINT]
     return limit_seconds is not None and oldest is not None and now.timestamp() - oldest > limit_seconds
 
 
 def _oldest_point(policy: VolumeBackupPolicy) -> float | None:
     found, created = policy.status.oldest_recovery_point, policy.metadata.creation_timestamp
-    if found is None and created is not None:  # no tick of this release has succeeded
+    if found is None and created is not None:  # no reconciliation of this release has succeeded
         points = (each.recovery_point or max(created, each.created_time or created) for each in policy.status.volumes)
         found = min(points, default=created)
     return None if found is None else found.timestamp()
 
 
 def rpo_seconds(policy: VolumeBackupPolicy) -> float | None:
-    """None if the policy has no spec.rpo, or a wrong one, which it reports itself."""
+    """Return spec.rpo in seconds, or None if it is missing or invalid. The policy itself reports an invalid one."""
     try:
         return parse_duration(policy.spec.rpo or "", "spec.rpo").total_seconds()
     except InvalidSpec:
@@ -363,11 +350,11 @@ def _figures(policy: VolumeBackupPolicy) -> dict[str, float | None]:
     }
 
 
-def _standby_figures(found: Ours) -> dict[str, float | None]:
-    if not isinstance(found, VolumeStandby):
+def _standby_figures(resource: Ours) -> dict[str, float | None]:
+    if not isinstance(resource, VolumeStandby):
         return {}
-    oldest = found.status.oldest_snapshot_at
-    figures: dict[str, float | None] = {"oldest": oldest.timestamp() if oldest else None}
+    oldest = resource.status.oldest_snapshot_at
+    metrics: dict[str, float | None] = {"oldest": oldest.timestamp() if oldest else None}
     with suppress(InvalidSpec):
-        figures["standby_max_lag_seconds"] = parse_duration(found.spec.max_lag or "26h", "").total_seconds()
-    return figures
+        metrics["standby_max_lag_seconds"] = parse_duration(resource.spec.max_lag or "26h", "").total_seconds()
+    return metrics

@@ -42,14 +42,11 @@ REFUSED_WATCH_SECONDS = 2.0
 STREAM_MODULE = "kopf._cogs.clients.watching"
 
 OnEvent = Callable[[bool, dict[str, Any]], None]
-"""Called with (is_gone, object) on the event loop: MUST return at once."""
+"""Called with (is_gone, object) on the event loop: must return at once."""
 
 
 class Informer:
-    """Runs the watches in a thread with its own event loop.
-
-    It is not the main thread, as kopf would install its own signal handlers there.
-    """
+    """Runs the watches in their own thread and event loop. In the main thread, kopf would install signal handlers."""
 
     def __init__(
         self,
@@ -79,14 +76,14 @@ class Informer:
             self._thread.join(seconds)
 
     def alive(self) -> bool:
-        """False if kopf has given up; the process should then end and be restarted."""
+        """Return False if kopf has stopped; the process should then exit and be restarted."""
         return self._thread.is_alive()
 
     def ready(self) -> bool:
         return self._ready.is_set() and self.alive()
 
     def lag_seconds(self) -> float:
-        """Returns how many seconds the event loop is late; near 0 if all is well."""
+        """Return how many seconds the event loop is late; near 0 if all is well."""
         return max(0.0, time.monotonic() - self._heartbeat_at - HEARTBEAT_SECONDS)
 
     def _run(self) -> None:
@@ -126,7 +123,7 @@ class Informer:
             namespaces=namespaces,
             stop_flag=stop,
             ready_flag=self._ready,
-            # Without one it asks for the name of the user, and the user of a Pod has none.
+            # Without an identity, kopf looks up the user's name, and the user of a Pod has none.
             identity="cinderbank",  # type: ignore[arg-type]
         )
 
@@ -139,8 +136,8 @@ class Informer:
             watching.infinite_watch = stream
 
     async def _watch_through_handlers(self) -> None:
-        """Uses only kopf's public interface. There a refusal in one namespace ends all watches, so kopf starts anew
-        whenever a namespace is lost or back."""
+        """Watch through kopf's public interface only. There a refusal in one namespace ends all watches, so kopf starts
+        anew whenever a namespace is lost or back."""
         if not self._namespaces:
             await self._run_kopf((), self._stop)
         while self._namespaces and not self._stop.is_set():
@@ -165,13 +162,13 @@ class Informer:
             await asyncio.sleep(HEARTBEAT_SECONDS)
         outdated.set()
 
-    async def _lasting(self, stream: Callable[..., AsyncIterator[Any]], **about: Any) -> AsyncIterator[Any]:
-        """`stream`, but a refusal in one namespace does not end it. kopf would end all watches with it."""
-        namespace = about["namespace"]
+    async def _lasting(self, stream: Callable[..., AsyncIterator[Any]], **options: Any) -> AsyncIterator[Any]:
+        """Yield from `stream`, restarting it after a 403 or 404 in its namespace. kopf would end all watches."""
+        namespace = options["namespace"]
         while True:
             if not self._is_lost(namespace):
                 try:
-                    async for event in stream(**about):
+                    async for event in stream(**options):
                         yield event
                 except Exception as error:
                     if namespace is None or getattr(error, "status", None) not in (403, 404):
@@ -186,7 +183,7 @@ class Informer:
 
 
 def _module_of_stream() -> ModuleType | None:
-    """None if this version of kopf does not have the private function `infinite_watch` there."""
+    """Return kopf's private module with `infinite_watch`, or None if this version lacks it."""
     try:
         module = importlib.import_module(STREAM_MODULE)
     except ImportError:
@@ -194,10 +191,12 @@ def _module_of_stream() -> ModuleType | None:
     return module if hasattr(module, "infinite_watch") else None
 
 
-async def take_events(stream: Callable[..., AsyncIterator[Any]], on_event: OnEvent, **about: Any) -> AsyncIterator[Any]:
-    """Takes the events of our kinds out of kopf's `stream`. Its way to a handler is too slow (docs/adr/0018)."""
-    async for event in stream(**about):
-        if about["resource"].group != GROUP or not isinstance(event, dict) or event["type"] == "BOOKMARK":
+async def take_events(
+    stream: Callable[..., AsyncIterator[Any]], on_event: OnEvent, **options: Any
+) -> AsyncIterator[Any]:
+    """Pass our kinds' events to `on_event`, and yield the rest. kopf's own dispatch is too slow (docs/adr/0018)."""
+    async for event in stream(**options):
+        if options["resource"].group != GROUP or not isinstance(event, dict) or event["type"] == "BOOKMARK":
             yield event
         else:
             _deliver(event, on_event)
@@ -211,11 +210,11 @@ def _deliver(event: Any, on_event: OnEvent) -> None:
 
 
 def build_settings() -> kopf.OperatorSettings:
-    """Returns kopf's settings. Each line replaces a default that is wrong for us."""
+    """Return kopf's settings. Each line replaces a default that is wrong for us."""
     settings = kopf.OperatorSettings()
     settings.peering.standalone = True  # peering pauses other operators, and is no reliable lock
     settings.posting.enabled = False  # we write Events ourselves, aggregated and with a limited rate
-    settings.scanning.disabled = True  # otherwise it watches CRDs and namespaces, for which we have no rights
+    settings.scanning.disabled = True  # otherwise it watches CRDs and namespaces, for which we have no permissions
     # the defaults are 300 s and nine retries, even for a 403
     settings.networking.request_timeout = 30
     settings.networking.connect_timeout = 5
@@ -231,35 +230,35 @@ def build_settings() -> kopf.OperatorSettings:
 
 
 def build_registry(on_event: OnEvent = lambda is_gone, raw: None) -> kopf.OperatorRegistry:
-    """Returns a registry of our own: kopf's global registry is shared with everything else that imports kopf."""
+    """Return a registry of our own: kopf's global registry is shared with everything else that imports kopf."""
     registry = kopf.OperatorRegistry()
 
     @kopf.on.login(id="login", registry=registry)
     def login(settings: kopf.OperatorSettings, **_: Any) -> kopf.ConnectionInfo:
-        """kopf's own login would read the kubeconfig without the limits of user_yaml.py."""
+        """Return the credentials. kopf's own login would read the kubeconfig without the limits of user_yaml.py."""
         try:
-            found: Any = own_configuration(default_of_library())[0]
+            config: Any = own_configuration(default_of_library())[0]
         except CinderbankError as error:
             raise kopf.LoginError(error.message) from None
-        scheme, _space, token = (found.get_api_key_with_prefix("BearerToken") or "").rpartition(" ")
+        scheme, _space, token = (config.get_api_key_with_prefix("BearerToken") or "").rpartition(" ")
         return kopf.ConnectionInfo(
-            server=found.host,
-            ca_path=found.ssl_ca_cert,
-            insecure=not found.verify_ssl,
+            server=config.host,
+            ca_path=config.ssl_ca_cert,
+            insecure=not config.verify_ssl,
             scheme=scheme or None,
             token=token or None,
-            certificate_path=found.cert_file,
-            private_key_path=found.key_file,
+            certificate_path=config.cert_file,
+            private_key_path=config.key_file,
             trust_env=settings.networking.trust_env,
         )
 
-    async def seen(event: kopf.RawEvent, **_: Any) -> None:
-        """kopf watches only kinds that have a handler. It gets the events that `take_events` has not taken."""
+    async def handle_event(event: kopf.RawEvent, **_: Any) -> None:
+        """Deliver an event that `intercept_events` has not taken. kopf watches only kinds that have a handler."""
         _deliver(event, on_event)
 
     for plural in (each.plural for each in RESOURCES if each.watched):
         watch = kopf.on.event(GROUP, VERSION, plural, id=f"seen-{plural}", registry=registry)
-        watch(seen)
+        watch(handle_event)
     return registry
 
 
@@ -292,11 +291,11 @@ class Resync:
         self._thread.start()
 
     def age_seconds(self) -> float | None:
-        """Returns the seconds since the last successful full list; None if there was none."""
+        """Return the seconds since the last successful full list; None if there was none."""
         return None if self._listed_at is None else time.monotonic() - self._listed_at
 
     def run_once(self) -> None:
-        """Lists all objects once. Raises what requests to the API server raise."""
+        """List all objects once. Raises what requests to the API server raise."""
         started_at = time.monotonic()
         total = 0
         for kind in (each.kind for each in RESOURCES if each.watched):
@@ -314,8 +313,7 @@ class Resync:
         log.info("listed %d objects in %.1f s", total, self._listed_at - started_at)
 
     def first(self) -> bool:
-        """Lists until it succeeds once: the CRDs may be installed after the operator. Returns False if `stop` was
-        set."""
+        """Retry the first list until it succeeds: the CRDs may be installed later. Return False if `stop` was set."""
         while not self._stop.is_set():
             try:
                 self.run_once()

@@ -1,8 +1,8 @@
 """The work queue: which custom resources are due, the threads that reconcile them, and the order of backups.
 
 Guarantees: a key is never processed twice at the same time. A key that is added while it is processed is processed
-again. Of several due times the earliest counts, and no request is dropped. Namespaces take turns, however many keys each
-has, and none can hold all threads (`may_take`).
+again. Of several due times the earliest counts, and no request is dropped. Namespaces are served round-robin, however
+many keys each has, and none can hold all threads (`is_within_share`).
 """
 
 from __future__ import annotations
@@ -35,15 +35,14 @@ LONGEST_RETRY_SECONDS = 300.0
 CONFLICT_SECONDS = 0.5
 """Delay after a Conflict: somebody else changed the object, so it is read again without the back-off of an error."""
 CURRENT_POSITIONS = 5
-"""The number of waiting objects whose position is kept current. Each costs a status write whenever the line moves."""
+"""This many waiting objects show their current position. Each costs a status write whenever the queue moves."""
 
 Work = Callable[[Key, Raw], float | None]
-"""Reconciles an object. Gets its key and the object; returns the seconds until the next tick, or None if only a change
-causes one."""
+"""Reconciles an object. Returns the seconds until the next reconciliation, or None to wait for a change."""
 
 
 def may_take(held: int, free: int) -> bool:
-    """Returns True if a namespace that holds `held` shared slots may take another one: at least as many must be free.
+    """Return True if a namespace that holds `held` shared slots may take another one: at least as many must be free.
 
     Of 8 slots the first namespace gets 5, the next one 2 and a third one 1, so a late namespace need not wait until the
     work of the first one has ended.
@@ -54,7 +53,7 @@ def may_take(held: int, free: int) -> bool:
 @dataclass(slots=True)
 class _Entry:
     due_at: float | None = None
-    """None: no tick is requested."""
+    """None: no reconciliation is requested."""
     running: bool = False
     started_at: float = float("-inf")
     failures: int = 0
@@ -76,33 +75,32 @@ class WorkQueue(Generic[K]):
         self._entries: dict[K, _Entry] = {}
         self._later: list[tuple[float, int, K]] = []
         self._due: dict[Hashable, list[tuple[float, int, K]]] = {}
-        """By namespace, in the order of their turns. Both have heaps, which can contain outdated requests."""
+        """A heap for each namespace, in round-robin order. Like `_later`, it can contain outdated requests."""
         self._running: Counter[Hashable] = Counter()
         self._sequence = 0
         self._changed = threading.Condition()
         self._closed = False
 
     def add(self, key: K, after_seconds: float = 0.0) -> None:
-        """Requests a tick. An earlier request stays."""
+        """Request a reconciliation. A request for an earlier time takes precedence."""
         with self._changed:
             self._request(key, self._clock() + after_seconds)
 
     def wake(self, key: K, interval_seconds: float = 1.0) -> None:
-        """Requests a tick soon, but not within `interval_seconds` after the start of the last one: for frequent events
-        such as the progress of jobs."""
+        """Request a reconciliation, throttled for frequent events: `interval_seconds` after the last one began."""
         with self._changed:
             entry = self._entries.get(key, _Entry())
             self._request(key, max(self._clock(), entry.started_at + interval_seconds))
 
     def remind(self, key: K, after_seconds: float = 0.0) -> None:
-        """Requests a tick, unless one is requested already, however late, or running."""
+        """Request a reconciliation, unless one is running or already requested, however late."""
         with self._changed:
             entry = self._entries.get(key)
             if entry is None or (entry.due_at is None and not entry.running):
                 self._request(key, self._clock() + after_seconds)
 
     def take(self) -> K | None:
-        """Waits for a key that is due; returns None once the queue is closed."""
+        """Wait for a key that is due and take it. Return None once the queue is closed."""
         with self._changed:
             while not self._closed:
                 key = self.take_due()
@@ -113,8 +111,7 @@ class WorkQueue(Generic[K]):
             return None
 
     def take_due(self) -> K | None:
-        """Returns the key that has been due longest in the namespace whose turn it is, and marks it as running; None if
-        no key is due, or if every namespace with a due key has its share of threads."""
+        """Take the longest-due key of the next namespace that is within its share of threads; None if there is none."""
         with self._changed:
             now = self._clock()
             while self._later and self._later[0][0] <= now:
@@ -133,18 +130,18 @@ class WorkQueue(Generic[K]):
                     entry.running, entry.due_at, entry.started_at = True, None, now
                     self._running[namespace] += 1
                     if rows:
-                        self._due[namespace] = rows  # its next turn comes after those of all others
+                        self._due[namespace] = rows  # move the namespace to the end
                     return key
             return None
 
     def done(self, key: K, after_seconds: float | None = None) -> None:
-        """Records that a tick succeeded. `after_seconds` requests the next one."""
+        """Record that a reconciliation succeeded. `after_seconds` requests the next one."""
         with self._changed:
             self._entries[key].failures = 0
             self._ended(key, after_seconds)
 
     def failed(self, key: K) -> float:
-        """Records that a tick raised an error. It is retried after a growing delay, which is returned in seconds."""
+        """Record that a reconciliation raised an error, and return the seconds of back-off until its retry."""
         with self._changed:
             entry = self._entries[key]
             entry.failures += 1
@@ -154,13 +151,13 @@ class WorkQueue(Generic[K]):
             return delay
 
     def close(self) -> None:
-        """Makes every `take` return None. Running ticks end by themselves."""
+        """Make every `take` return None. Running reconciliations end by themselves."""
         with self._changed:
             self._closed = True
             self._changed.notify_all()
 
     def depth(self) -> int:
-        """Returns the number of keys that are due and wait for a thread."""
+        """Return the number of keys that are due and wait for a thread."""
         with self._changed:
             now, waiting = self._clock(), (each for each in self._entries.values() if not each.running)
             return sum(each.due_at is not None and each.due_at <= now for each in waiting)
@@ -194,7 +191,7 @@ class WorkQueue(Generic[K]):
         heapq.heappush(self._later, (due_at, self._sequence, key))
 
     def _next_due_at(self) -> float | None:
-        """Returns the time at which the next key becomes due, apart from those that are; None if there is none."""
+        """Return the earliest time at which another key becomes due, or None."""
         while self._later:
             due_at, _, key = self._later[0]
             if _is_current(self._entries.get(key), due_at):
@@ -204,14 +201,14 @@ class WorkQueue(Generic[K]):
 
 
 def _is_current(entry: _Entry | None, due_at: float) -> TypeGuard[_Entry]:
-    """Returns False if the request was replaced by an earlier one."""
+    """Return False if the request was replaced by an earlier one."""
     return entry is not None and not entry.running and entry.due_at == due_at
 
 
 class Workers(Generic[K]):
     """The worker threads. Each takes a key, calls `work` and returns the key to the queue, also after an error.
 
-    `work` returns the seconds until the next tick, or None. `count` is called with the reason of each error that it raises.
+    `work` returns the seconds until the next reconciliation, or None. `count` gets the reason of each of its errors.
     """
 
     def __init__(
@@ -234,7 +231,7 @@ class Workers(Generic[K]):
             thread.start()
 
     def join(self, seconds: float) -> bool:
-        """Waits until all threads that were started have ended (after `queue.close()`). Returns False if time ran out."""
+        """Wait for the started threads to end after `queue.close()`. Return False on a timeout."""
         deadline = time.monotonic() + seconds
         for thread in filter(threading.Thread.is_alive, self._threads):
             thread.join(max(0.0, deadline - time.monotonic()))
@@ -262,14 +259,14 @@ class Workers(Generic[K]):
 class RunQueue:
     """The order in which backups and restores begin to create resources in a cloud. Thread-safe.
 
-    Objects of one kind and namespace that name the same credentials and bank form a line, oldest first. So a cloud or a
-    bank that is down delays only those that need it. After a restart the lines are rebuilt from the statuses.
+    Objects of one kind and namespace that name the same credentials and bank form a queue, oldest first. So a cloud or
+    a bank that is down delays only those that need it. After a restart the queues are rebuilt from the statuses.
 
     The members of a set that hold their snapshots come before all others that wait, and one that waits for `quota` keeps
-    its position but not its turn. So whoever holds quota gets a turn, and frees it.
+    its position but not its slot. So every run that holds quota gets a slot, and can free that quota.
 
-    For each backup that only waits until its volume is detached, one more gets a turn, so that the kubelet's waits overlap.
-    That at most doubles the number of those that have resources.
+    For each backup that only waits until its volume is detached, one more gets a slot, so that the kubelet's waits
+    overlap. That at most doubles the number of runs that have resources.
     """
 
     def __init__(self, slots: int, wake: Callable[[Key], None]) -> None:
@@ -284,8 +281,8 @@ class RunQueue:
         self._lock = threading.RLock()
 
     def enter(self, key: Key, raw: Raw, *, has_turn: bool = False) -> None:
-        """Puts an object into its line. If it is in the line already, it keeps its position, or its turn."""
-        name, status = _line_of(key, raw), raw.get("status") or {}
+        """Add an object to its queue, with a slot if `has_turn`. One that is queued keeps its position or slot."""
+        queue_key, status = _line_of(key, raw), raw.get("status") or {}
         with self._lock:
             self._sizes_gib[key] = (status.get("source") or {}).get("sizeGiB", 0)
             if (old := self._places.get(key)) is not None:
@@ -296,66 +293,66 @@ class RunQueue:
             created = raw["metadata"].get("creationTimestamp", "")
             arrival = next(self._arrivals) if old is None else old.arrival
             holds_nothing = not ("set" in status and "snapshotTime" in status)
-            place = self._places[key] = _Place(not has_turn, holds_nothing, created, arrival, key, name)
-            insort(line := self._lines.setdefault(name, []), place)
-            if old is not None and place.waits:
-                for each in line[: self._slots + self._spare(line)]:
+            run = self._places[key] = _Place(not has_turn, holds_nothing, created, arrival, key, queue_key)
+            insort(queue := self._lines.setdefault(queue_key, []), run)
+            if old is not None and run.waits:
+                for each in queue[: self._slots + self._spare(queue)]:
                     if each.waits and not each.holds_nothing:
                         self._wake(each.key)
 
     def take(self, key: Key, raw: Raw, at_once: int) -> Unavailable | None:
-        """Returns why the object must wait. None: it has its turn, until `leave`."""
+        """Take one of `at_once` slots until `leave` and return None, or return why the object must wait."""
         with self._lock:
             self.enter(key, raw)
-            place = self._places[key]
-            line = self._lines[place.line]
-            position = bisect_left(line, place) + 1 - at_once - min(self._spare(line), at_once)
-            if place.waits and position > 0:
+            run = self._places[key]
+            queue = self._lines[run.line]
+            position = bisect_left(queue, run) + 1 - at_once - min(self._spare(queue), at_once)
+            if run.waits and position > 0:
                 return no_slot(TRANSFER, position, f"{at_once} run at once; nothing is created in the cloud meanwhile")
             self.enter(key, raw, has_turn=True)
             return None
 
     def detaches(self, key: Key) -> None:
-        """Notes that an object with its turn has no work left but its clean-up, and wakes the next ones."""
+        """Record that an object with a slot has only its clean-up left, and wake the next objects."""
         with self._lock:
             if key in self._places and key not in self._detaching:
                 self._detaching.add(key)
                 self._wake_next(self._lines[self._places[key].line])
 
     def count(self, key: Key, raw: Raw) -> int:
-        """The number of objects in the line of this one, with or without their turn."""
+        """Return the length of this object's queue, including itself and the objects that have a slot."""
         with self._lock:
             return len(self._lines.get(_line_of(key, raw), ())) + (key not in self._places)
 
     def older(self, key: Key, raw: Raw) -> dict[Key, int]:
-        """The backups in the line of this one that were not created later, with their GiB (0 if not known yet)."""
+        """Return the backups in this one's queue that were not created later, with their GiB (0 if unknown)."""
         created = raw["metadata"].get("creationTimestamp", "")
         with self._lock:
-            line = self._lines.get(_line_of(key, raw), ())
-            return {each.key: self._sizes_gib[each.key] for each in line if each.created <= created}
+            queue = self._lines.get(_line_of(key, raw), ())
+            return {each.key: self._sizes_gib[each.key] for each in queue if each.created <= created}
 
     def leave(self, key: Key) -> None:
-        """Takes an object out of its line, and wakes the next ones."""
+        """Remove an object from its queue, and wake the next objects."""
         with self._lock:
             if key in self._places:
                 del self._sizes_gib[key]
                 self._detaching.discard(key)
                 self._wake_next(self._remove(self._places.pop(key)))
 
-    def _wake_next(self, line: list[_Place]) -> None:
-        for each in line[: self._slots + self._spare(line) + CURRENT_POSITIONS]:
+    def _wake_next(self, queue: list[_Place]) -> None:
+        for each in queue[: self._slots + self._spare(queue) + CURRENT_POSITIONS]:
             if each.waits:
                 self._wake(each.key)
 
-    def _spare(self, line: list[_Place]) -> int:
-        """How many of those that have their turn only detach."""
-        return sum(each.key in self._detaching for each in itertools.takewhile(lambda each: not each.waits, line))
+    def _spare(self, queue: list[_Place]) -> int:
+        """Count the runs that have a slot but only wait for their volume to be detached."""
+        return sum(each.key in self._detaching for each in itertools.takewhile(lambda each: not each.waits, queue))
 
-    def _remove(self, place: _Place) -> list[_Place]:
-        """Returns the rest of its line."""
-        line = self._lines[place.line]
-        del line[bisect_left(line, place)]
-        return line or self._lines.pop(place.line)
+    def _remove(self, run: _Place) -> list[_Place]:
+        """Remove a run from its queue, and return the rest of that queue."""
+        queue = self._lines[run.line]
+        del queue[bisect_left(queue, run)]
+        return queue or self._lines.pop(run.line)
 
 
 def _line_of(key: Key, raw: Raw) -> Hashable:
@@ -374,10 +371,7 @@ class _Place(NamedTuple):
 
 
 def reconcile(key: Key, api: KubeApi, works: Mapping[str, Work], on_gone: Callable[[Key], None]) -> float | None:
-    """Runs one tick for one object: reads it and calls the reconciler of its kind, whose result it returns.
-
-    Raises what requests to the API server raise; the queue then retries.
-    """
+    """Read an object and return the result of its kind's reconciler. Raises API errors, which the queue retries."""
     with logging_about(kind=key.kind, namespace=key.namespace, name=key.name, uid=key.uid):
         raw = find_object(api, key)
         if raw is None:

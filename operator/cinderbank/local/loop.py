@@ -1,4 +1,4 @@
-"""Runs the ticks of backups and restores in one thread, until each has ended or cannot go on.
+"""Reconciles backups and restores in one thread, until each has ended or cannot go on.
 
 The operator waits for people for hours. A command must end, and cannot see a corrected file. So an error that needs
 a person has one of two results:
@@ -8,11 +8,11 @@ a person has one of two results:
 | before the first transfer | the run is cleaned up and Failed |
 | later, or during the clean-up | the run stops as it is, and a later command continues it |
 
-Other errors have the same results after PATIENT_TRIES, except in the middle of a run: there runs/wait_limits.py limits them.
-A backup whose bank stays full is cleaned up and Failed at any stage: its own chunks may be what fills the disk.
+Other errors have the same results after `MAX_TRIES`, except in the middle of a run: there runs/wait_limits.py limits
+them. A backup whose bank stays full is cleaned up and Failed at any stage: its own chunks may be what fills the disk.
 
 The runs of one command reserve quota among themselves. Another command may hold some for a while, so a backup for which
-it is too small is tried PATIENT_TRIES times, too.
+it is too small is tried `MAX_TRIES` times, too.
 
 runs/wait_limits.py does not limit the waits before a run has created anything, or those of its clean-up. Here they have the same
 results: the former once the run is Stalled, the latter after CLEAN_UP_SECONDS. So every command ends.
@@ -64,7 +64,7 @@ PAUSE_SECONDS = 0.1
 REREAD_SECONDS = 2.0
 """The interval at which running jobs get the S3 keys that their source has now."""
 RENEWAL_SECONDS = 15.0
-"""How long a job waits for them: a tick of another run may hold the loop."""
+"""How long a job waits for new S3 keys: the reconciliation of another run may block the loop."""
 CLEAN_UP_SLOT_SECONDS = 120.0
 """A clean-up that takes longer gives its slot to the next run, and continues beside it."""
 CLEAN_UP_SECONDS = SNAPSHOT_LAST_SECONDS + IN_ORDER_SECONDS
@@ -97,7 +97,7 @@ class _Line:
         self.without_slot: list[FileRecords] = []
 
     def advance(self, now: datetime) -> list[FileRecords]:
-        """Gives out the free slots. Returns the runs to work on; none at the end."""
+        """Assign the free slots, and return the runs to reconcile. The list is empty when all are done."""
         for run in [*self._with_slot]:
             if _cleaning_seconds(run.memory, now) > CLEAN_UP_SLOT_SECONDS:
                 self._with_slot.remove(run)
@@ -110,7 +110,7 @@ class _Line:
     def leave(self, run: FileRecords) -> None:
         (self._with_slot if run in self._with_slot else self.without_slot).remove(run)
         if run.memory.outcome is None:
-            # It keeps its temporary resources. A successor would add its own every night, and stop for the same reason.
+            # The run keeps its temporary resources. Each later backup would add more, and stop for the same reason.
             self._waiting = [each for each in self._waiting if each.is_canceled or not _follows(each, run)]
 
     def _may_begin(self, run: FileRecords) -> bool:
@@ -118,7 +118,7 @@ class _Line:
 
 
 def _cleaning_seconds(memory: Memory, now: datetime) -> float:
-    """A clock that was set back must not prolong a clean-up."""
+    """Return how long the run has been cleaning up. It is absolute, so that a clock set back cannot prolong that."""
     return 0.0 if memory.outcome is None else abs((now - memory.outcome.at).total_seconds())
 
 
@@ -127,46 +127,46 @@ def _follows(run: FileRecords, other: FileRecords) -> bool:
 
 
 def work(site: Site, runs: Sequence[FileRecords], at_once: int) -> Generator[None]:
-    """Works on at most `at_once` runs at a time, and yields between ticks. The caller may then cancel runs.
+    """Reconcile at most `at_once` runs at a time, and yield after each round. The caller may then cancel runs.
 
     Closing the iterator ends the jobs. Raises Unavailable if a record cannot be written.
     """
-    line, clock = _Line(runs, at_once), SystemClock()
+    scheduler, clock = _Line(runs, at_once), SystemClock()
     due_at: dict[FileRecords, float] = {}
     canceled: dict[FileRecords, bool] = {}
     woken: set[FileRecords] = set()
     jobs = JobProcesses[FileRecords](TRANSFER, site.temporary_folder, at_once, lambda run: None, woken.add)
     quota = Reservations[FileRecords](woken.add)
     with closing(jobs):
-        where = whereabouts(site.connection)
+        location = whereabouts(site.connection)
         contexts = {
-            run: replace(_context(site, jobs, run), ask_quota=partial(quota.ask, run), whereabouts=where)
+            run: replace(_context(site, jobs, run), ask_quota=partial(quota.ask, run), whereabouts=location)
             for run in runs
         }
-        for run in line.advance(clock.now()):
+        for run in scheduler.advance(clock.now()):
             _reserve(quota, run, contexts[run])
         access, read_at = site.access, time.monotonic()
-        while active := line.advance(clock.now()):
+        while active := scheduler.advance(clock.now()):
             if site.reread is not None and time.monotonic() - read_at >= REREAD_SECONDS:
-                with suppress(CinderbankError, OSError):  # it may be half written
+                with suppress(CinderbankError, OSError):  # the source of the keys may be half written
                     access = site.reread()
                 read_at = time.monotonic()
                 for run in active:
                     contexts[run] = replace(contexts[run], transfers=jobs.of(run, access))
             for run in active:
-                is_news = canceled.get(run) != run.is_canceled  # its first tick, or the first one after a cancel
-                if not is_news and run not in woken and time.monotonic() < due_at[run]:
+                is_first = canceled.get(run) != run.is_canceled  # also true right after a cancel
+                if not is_first and run not in woken and time.monotonic() < due_at[run]:
                     continue
                 canceled[run] = run.is_canceled
                 woken.discard(run)
-                seconds = _tick(run, contexts[run], forgets_failures=is_news)
+                seconds = _tick(run, contexts[run], forgets_failures=is_first)
                 _reserve(quota, run, contexts[run])
                 if seconds is None:
                     quota.forget(run, contexts[run].clock.now())
                     jobs.forget(run)
-                    line.leave(run)
+                    scheduler.leave(run)
                 else:
-                    if run in line.without_slot and cause_of(run.memory):
+                    if run in scheduler.without_slot and cause_of(run.memory):
                         seconds = max(seconds, SLOW_POLL_SECONDS)
                     due_at[run] = time.monotonic() + seconds
             yield
@@ -198,12 +198,12 @@ def _context(site: Site, jobs: JobProcesses[FileRecords], run: FileRecords) -> T
         # The user holds the key, so it needs no protection from the user's own clouds.yaml.
         ceph=(lambda writes: (ceph.access,)) if ceph else None,
         nova=lambda: OpenStackNova(site.connection),
-        claims=cast(Claims, None),  # `request_of` refuses claims
+        claims=cast(Claims, None),  # `parse_request` refuses PVCs
     )
 
 
 def _tick(run: FileRecords, context: TickContext, *, forgets_failures: bool) -> float | None:
-    """Returns the seconds until the next tick; None if this command does no more for the run."""
+    """Reconcile a run once. Return the seconds until the next time, or None if this command is done with the run."""
     kind: Kind[Any] = BACKUP if run.is_backup else RESTORE
     record = run.record()
     if isinstance(record.request, BackupRequest) and context.project:
@@ -218,7 +218,7 @@ def _tick(run: FileRecords, context: TickContext, *, forgets_failures: bool) -> 
     if isinstance(result.error, BrokenInvariant):
         return None
     if run.has_ended:
-        # The result of an unanswered request may appear for an hour. Later commands look for it.
+        # A request without a response may still take effect for an hour. Later commands check for that.
         return None if result.error or result.step == "Wait" else result.requeue_after_seconds
     is_under_way = memory.outcome is None and not run.is_canceled and intents.has_created(memory)
     now, cause = context.clock.now(), cause_of(memory)
@@ -232,15 +232,15 @@ def _tick(run: FileRecords, context: TickContext, *, forgets_failures: bool) -> 
     if is_under_way and run.is_backup and error.reason == BANK_FULL and has_waited:
         run.remember(concluded(memory, Outcome(Phase.FAILED, error.reason, error.message, now)), result.report)
         return 0.0
-    may_pass = not needs_human(error.reason, retryable=error.retryable)
-    may_pass |= run.is_backup and error.reason == QUOTA_TOO_SMALL
-    if may_pass and (is_under_way or memory.failures < PATIENT_TRIES):
+    is_transient = not needs_human(error.reason, retryable=error.retryable)
+    is_transient |= run.is_backup and error.reason == QUOTA_TOO_SMALL
+    if is_transient and (is_under_way or memory.failures < PATIENT_TRIES):
         return result.requeue_after_seconds
     return _give_up(run, result, Outcome(Phase.FAILED, error.reason, error.message, error.at))
 
 
 def _give_up(run: FileRecords, result: TickResult, failure: Outcome) -> float | None:
-    """Fails the run or stops it, by the table above. Returns as `_tick`."""
+    """Fail a run that has no outcome or transfer yet, and return 0 to clean it up. Return None to stop any other."""
     if result.memory.outcome is not None or result.memory.transfer_attempt:
         return None
     run.remember(concluded(result.memory, failure), result.report)

@@ -35,15 +35,15 @@ FILE = "run.json"
 NOT_WRITTEN = "RecordNotWritten"
 QUEUED = {"phase": Phase.QUEUED.value}
 OTHER_FILES = 256
-"""What a command opens beside the locks of its runs."""
+"""The file descriptors that a command needs in addition to the locks of its runs."""
 NAMESPACE = "shell"
 """Stands for the namespace in the descriptions of temporary resources."""
 FRESH = timedelta(minutes=5)
-"""An interrupted backup that began at most so long ago still has the data that a repeated command asks for."""
+"""An interrupted backup up to this age has data that is recent enough for a repeated command."""
 
 
 def request_of(raw: Mapping[str, Any]) -> Request:
-    """Returns what the spec asks for. Raises InvalidSpec, also if it names an object of a cluster."""
+    """Convert an object's spec to a request. Raises InvalidSpec, also if the spec needs a cluster."""
     if raw["kind"] == VOLUME_BACKUP.kind:
         backup = VolumeBackupSpec.read(raw["spec"], "spec")
         if backup.source.persistent_volume_claim is None and not raw["spec"].keys() & {"set", "hooks", "copies"}:
@@ -56,10 +56,10 @@ def request_of(raw: Mapping[str, Any]) -> Request:
 
 
 class FileRecords:
-    """Implements `Records` for one run. Only the process that has taken it from its RunFolder may write."""
+    """Implements `Records` for one run. Only the process that has locked it through `RunFolder` may write."""
 
     def __init__(self, folder: Path, raw: Raw, *, is_busy: bool = False) -> None:
-        """`is_busy` says that a process has taken it already. Raises InvalidSpec."""
+        """`is_busy` means that a process holds the run's lock. Raises InvalidSpec."""
         self.folder = folder
         self.raw = raw
         self.is_busy = is_busy
@@ -83,8 +83,8 @@ class FileRecords:
 
     @property
     def is_over(self) -> bool:
-        """True if no command may take this run for its own result. A completed restore counts until it is retired,
-        because repeating it would make a second volume."""
+        """True if no command may reuse this run as its own result. A completed restore is reusable until it is retired,
+        because repeating it would create a second volume."""
         outcome = self.memory.outcome
         is_spent = outcome is not None and (self.is_backup or outcome.phase is not Phase.COMPLETED)
         return is_spent or self.is_canceled or "retired" in self.raw
@@ -93,7 +93,7 @@ class FileRecords:
         return spec in (self.raw.get("asked"), self.raw["spec"]) and not self.is_over
 
     def is_fresh(self, now: datetime) -> bool:
-        """True if it began a moment ago, or has not begun."""
+        """Return True if the run began within `MAX_FRESH_AGE`, or has not begun."""
         started_at = self.memory.started_at
         return started_at is None or abs(now - started_at) <= FRESH
 
@@ -102,7 +102,7 @@ class FileRecords:
             self.write(spec=self.raw["spec"] | {"cancel": True})
 
     def use_ceph(self, files: CephFiles) -> None:
-        """Records the paths, so that any command that continues the run finds the key."""
+        """Record the paths, so that any command that continues the run finds the key."""
         self.write(ceph=asdict(files))
         self.ceph = files
 
@@ -128,13 +128,13 @@ class FileRecords:
         self.write(metadata=self.raw["metadata"] | {"finalizers": []})
 
     def event(self, reason: str, message: str, *, warning: bool = False) -> None:
-        """Does nothing: the command shows the status."""
+        """Do nothing: the command shows the status."""
 
     def _status(self, memory: Memory, report: Report) -> Raw:
         return self._model.of(memory, report, self.raw.get("status"), 1, datetime.now(UTC)).dump()
 
     def write(self, **changes: object) -> None:
-        """Replaces the file, atomically and durably. Raises Unavailable."""
+        """Replace the file, atomically and durably. Raises Unavailable."""
         raw, new = self.raw | changes, self.folder / "new"
         try:
             with new.open("w") as file:
@@ -152,11 +152,11 @@ class Begun(NamedTuple):
     """The runs that a command has found or created."""
 
     own: Sequence[FileRecords]
-    """They deliver what the command was asked for."""
+    """The runs that deliver what the user requested."""
     outdated: Sequence[FileRecords] = ()
-    """Interrupted backups with older data. They are taken too, and each has a successor in `own`."""
+    """Interrupted backups with older data. They are locked too, and each has a successor in `own`."""
     busy: Sequence[FileRecords] = ()
-    """Another process works on them."""
+    """The runs that another process works on."""
     stuck: Sequence[FileRecords] = ()
     """Earlier backups whose clean-up hangs, so that their volumes are skipped."""
 
@@ -172,36 +172,33 @@ class RunFolder:
         self._locks: dict[Path, int] = {}
 
     def find(self, spec: Raw) -> FileRecords | None:
-        """Returns the run that `begin` would continue. It is not taken."""
+        """Return the run that `begin` would continue, without locking it."""
         return next((run for run in self.all() if run.serves(spec)), None)
 
     def all(self) -> list[FileRecords]:
-        """Returns all runs. They are not taken."""
+        """Return all runs, without locking them."""
         with self._all() as runs:
             return runs
 
     def idle(self) -> list[FileRecords]:
-        """Returns the runs that no process works on. They are not taken."""
+        """Return the runs that no process works on, without locking them."""
         with self._all() as runs:
             return [run for run in runs if not run.is_busy]
 
     def take(self, is_wanted: Callable[[FileRecords], bool]) -> list[FileRecords]:
-        """Takes the wanted runs, except those that a process works on."""
+        """Lock and return the wanted runs, except those that a process works on."""
         with self._all() as runs:
             return [self._taken(run) for run in runs if not run.is_busy and is_wanted(run)]
 
     def begin(self, wanted: Sequence[tuple[Raw, Raw]]) -> list[FileRecords]:
-        """Takes a run for each pair of the spec that the user asked for and the object that does it. The run is new
-        unless an unfinished one serves either.
-
-        Creates none if one is invalid (InvalidSpec), or if another process works on one (Conflict).
-        """
+        """Lock and return a run for each pair of requested spec and object. An unfinished run that matches either is
+        reused. Create none if one is invalid (InvalidSpec), or if another process works on one (Conflict)."""
         with self._all() as runs:
             chosen = []
-            for asked, body in wanted:
-                run = next((each for each in runs if each.serves(asked) or each.serves(body["spec"])), None)
+            for requested, body in wanted:
+                run = next((each for each in runs if each.serves(requested) or each.serves(body["spec"])), None)
                 if run is None:
-                    runs.append(run := self._new(asked, body))
+                    runs.append(run := self._new(requested, body))
                 if run.is_busy:
                     raise Conflict(f"another command on this machine is working on {run.name}", reason="AlreadyRunning")
                 chosen.append(run)
@@ -209,25 +206,24 @@ class RunFolder:
             return chosen
 
     def begin_backups(self, wanted: Sequence[tuple[Raw, Raw]], now: datetime) -> Begun:
-        """As `begin`, but only a fresh run replaces a new one, and a backup on which another process works is left out."""
+        """Lock a run for each backup like `begin`, but reuse only fresh runs, and skip those that are busy."""
         with self._all() as runs:
             own, outdated, busy = list[FileRecords](), list[FileRecords](), list[FileRecords]()
-            for asked, body in wanted:
-                found = [each for each in runs if each.serves(asked) or each.serves(body["spec"])]
-                if theirs := next((each for each in found if each.is_busy), None):
-                    busy.append(theirs)
+            for requested, body in wanted:
+                found = [each for each in runs if each.serves(requested) or each.serves(body["spec"])]
+                if busy_run := next((each for each in found if each.is_busy), None):
+                    busy.append(busy_run)
                     continue
                 run = next((each for each in found if each.is_fresh(now)), None)
                 if run is None:
-                    runs.append(run := self._new(asked, body))
+                    runs.append(run := self._new(requested, body))
                 own.append(run)
                 outdated += (each for each in found if each is not run)
             self._record([*outdated, *own])
             return Begun(own, outdated, busy)
 
     def retire(self, runs: Sequence[FileRecords]) -> None:
-        """Deletes the records of taken runs whose results nobody needs any more. A run that may still have something in
-        the cloud stays, for its clean-up only."""
+        """Delete the records of these locked runs. Keep one that may still have cloud resources, for clean-up only."""
         with self._all():
             for run in runs:
                 if run.has_ended and not intents.has_lost(run.memory):
@@ -239,10 +235,10 @@ class RunFolder:
         while self._locks:
             os.close(self._locks.popitem()[1])
 
-    def _new(self, asked: Raw, body: Raw) -> FileRecords:
+    def _new(self, requested: Raw, body: Raw) -> FileRecords:
         uid = str(uuid.uuid4())
         metadata = body["metadata"] | {"name": body["metadata"]["generateName"] + uid[:5], "uid": uid}
-        return FileRecords(self._path / uid, {**body, "metadata": metadata, "asked": asked, "status": QUEUED})
+        return FileRecords(self._path / uid, {**body, "metadata": metadata, "asked": requested, "status": QUEUED})
 
     def _record(self, runs: Sequence[FileRecords]) -> None:
         for run in runs:
@@ -259,7 +255,7 @@ class RunFolder:
 
     @contextmanager
     def _all(self) -> Iterator[list[FileRecords]]:
-        """Yields all runs. Meanwhile no other process adds, takes or deletes one."""
+        """Yield all runs. Meanwhile no other process adds, takes or deletes one."""
         self._path.mkdir(mode=0o700, parents=True, exist_ok=True)
         with _opened(self._path) as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)
@@ -267,7 +263,7 @@ class RunFolder:
 
 
 def _allow_open_files(count: int) -> None:
-    """Raises the soft limit of the process if need be. It is often 1024, and each taken run holds one."""
+    """Raise the soft limit on open files to `count` if needed. It is often 1024, and each locked run holds a file."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     if soft != resource.RLIM_INFINITY and soft < count:
         resource.setrlimit(

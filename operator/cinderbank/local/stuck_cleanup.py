@@ -15,8 +15,7 @@ from cinderbank.runs.quota import Need
 
 
 def crowding(runs: Iterable[FileRecords], cinder: Cinder) -> list[FileRecords]:
-    """Returns the backups whose clean-up hangs, of those volumes that get no new backup now. Sends no request unless a
-    clean-up hangs."""
+    """Return the backups whose stuck clean-up blocks new backups of their volume. Call Cinder only if any is stuck."""
     stuck: list[tuple[VolumeId, FileRecords]] = []
     leftovers: dict[VolumeId, list[Need]] = {}
     for run in (each for each in runs if each.is_backup and each.is_over and not each.has_ended):
@@ -25,7 +24,7 @@ def crowding(runs: Iterable[FileRecords], cinder: Cinder) -> list[FileRecords]:
             stuck.append((volume.id, run))
             leftovers.setdefault(volume.id, []).append(need_of(volume, kinds))
     if stuck:
-        with suppress(CinderbankError):  # the backups themselves report a cloud that does not answer
+        with suppress(CinderbankError):  # the backups themselves report a cloud that does not respond
             skipped = without_room(leftovers, cinder.quota_left())
             return [run for volume_id, run in stuck if volume_id in skipped]
     return []

@@ -1,8 +1,5 @@
-"""Reads a backup at any offset. Index parts and chunks are fetched when they are first needed, and are verified.
-
-Reading ahead begins only when chunks are read through in order, and grows from there: a file system that looks for one
-file touches a few bytes of chunks all over the volume.
-"""
+"""Reads a backup at any offset. Index parts and chunks are fetched on demand, and verified. Read-ahead starts and grows
+only with sequential reads, because a file lookup touches a few bytes of chunks all over the volume."""
 
 from __future__ import annotations
 
@@ -25,14 +22,14 @@ from cinderbank.bank.store.interface import Buffer
 from cinderbank.errors import CinderbankError, DataCorrupt, Unavailable
 
 CACHE_BYTES = 64 << 20
-"""For chunks, with those that are read ahead."""
+"""The size of the chunk cache, including read-ahead."""
 NEAR_AHEAD = 4
-"""So many chunks are read ahead beside the store. At a distance they may fill half of the cache."""
+"""The chunks to read ahead from a nearby object store. With a distant one, they may fill half of the cache."""
 KEPT_PARTS = 3
 LEAST_HOLE_BYTES = 4096
 """Smaller pieces of a chunk are not reported as holes."""
 EXTENT_CHUNKS = 1024
-"""So many chunks are looked at for one answer about holes."""
+"""The number of chunks that one call of `extents` examines at most."""
 
 
 class Extent(NamedTuple):
@@ -45,7 +42,7 @@ class _Part(NamedTuple):
     key: str
     maps: npt.NDArray[np.uint64]
     with_data: npt.NDArray[np.intp]
-    """The positions of its chunks that are no holes."""
+    """The positions of the chunks that are not holes."""
 
 
 @dataclass(eq=False)
@@ -54,12 +51,12 @@ class _Slot:
     plain: Future[Buffer] = field(default_factory=Future)
     read_bytes: int = 0
     streak: int = 0
-    """How many chunks before it were read through."""
+    """How many chunks were read sequentially just before this one."""
 
 
 @contextmanager
 def _as_io_error() -> Iterator[None]:
-    """Whatever keeps a read from succeeding must reach the client, and whoever trusts what it has read."""
+    """Convert unexpected exceptions to Unavailable, so that every failed read reaches the client and `on_error`."""
     try:
         yield
     except CinderbankError:
@@ -69,7 +66,7 @@ def _as_io_error() -> Iterator[None]:
 
 
 class CachedDisk:
-    """Thread-safe. Close it when done. Memory: CACHE_BYTES, three index parts, and what a BackupReader takes."""
+    """A thread-safe view of a backup; close it after use. Memory: CACHE_BYTES, three index parts and the reader's."""
 
     def __init__(self, reader: BackupReader) -> None:
         self._reader, self._geometry = reader, reader.geometry
@@ -88,8 +85,8 @@ class CachedDisk:
             self._slots.clear()
 
     def read(self, offset: int, length_bytes: int) -> Iterator[memoryview | int]:
-        """Yield this range in order: bytes, or a number of zeros. Raises DataCorrupt for what is lost, and what the store
-        raises."""
+        """Yield a range in order, as data or counts of zero bytes. Raises DataCorrupt for lost data, or store
+        errors."""
         end = offset + length_bytes
         while offset < end:
             index, start = divmod(offset, self._geometry.chunk_bytes)
@@ -103,16 +100,16 @@ class CachedDisk:
             offset += count
 
     def extents(self, offset: int, length_bytes: int) -> list[Extent]:
-        """Return data and holes from `offset` on: at least one, and no more than this length. Reads only the index."""
+        """Return at least one data or hole extent from `offset`, up to `length_bytes` in all. Reads only the index."""
         chunk_bytes = self._geometry.chunk_bytes
         index = offset // chunk_bytes
         part, position = self._part_of(index)
         count = min((offset + length_bytes - 1) // chunk_bytes + 1 - index, EXTENT_CHUNKS)
-        maps = part.maps[position : position + count]
+        bitmaps = part.maps[position : position + count]
         if self._piece_bytes >= LEAST_HOLE_BYTES:
-            step, has_data = self._piece_bytes, np.unpackbits(maps.astype("<u8").view(np.uint8), bitorder="little")
+            step, has_data = self._piece_bytes, np.unpackbits(bitmaps.astype("<u8").view(np.uint8), bitorder="little")
         else:
-            step, has_data = chunk_bytes, (maps != 0).astype(np.uint8)
+            step, has_data = chunk_bytes, (bitmaps != 0).astype(np.uint8)
         found, at, end = [], offset, offset + length_bytes
         for change in (*(np.flatnonzero(np.diff(has_data)) + 1).tolist(), len(has_data)):
             if (until := min(index * chunk_bytes + change * step, end)) > at:
@@ -127,8 +124,8 @@ class CachedDisk:
 
     def _read_part(self, number: int) -> _Part:
         body, key = self._reader.part_body(number)
-        maps = np.array(allocation_column(body, self._geometry.entry_bytes))
-        return _Part(body, key, maps, np.flatnonzero(maps))
+        bitmaps = np.array(allocation_column(body, self._geometry.entry_bytes))
+        return _Part(body, key, bitmaps, np.flatnonzero(bitmaps))
 
     def _chunk(self, index: int, part: _Part, position: int, count_bytes: int) -> Buffer:
         with self._lock:
@@ -142,6 +139,7 @@ class CachedDisk:
         return slot.plain.result()
 
     def _slot(self, index: int, part: _Part, position: int) -> _Slot:
+        """Return the cache slot of a chunk and mark it as most recently used. A new slot may evict the oldest."""
         if index not in self._slots:
             self._slots[index] = _Slot(int(part.maps[position]).bit_count() * self._piece_bytes)
             if len(self._slots) > self._most_slots:
@@ -150,24 +148,24 @@ class CachedDisk:
         return self._slots[index]
 
     def _read_ahead(self, slot: _Slot, index: int, part: _Part, position: int) -> None:
-        """For the first read of a chunk."""
+        """On the first read of a chunk, prefetch the next ones if access is sequential. The caller holds `_lock`."""
         at, first = int(np.searchsorted(part.with_data, position)), index - position
-        before = self._slots.get(earlier := first + int(part.with_data[at - 1])) if at else None
-        if before is None or 2 * before.read_bytes < before.data_bytes:
+        previous = self._slots.get(earlier := first + int(part.with_data[at - 1])) if at else None
+        if previous is None or 2 * previous.read_bytes < previous.data_bytes:
             return
-        slot.streak = before.streak + 1
-        if before.streak > 1:  # it will hardly be read again, unlike the tables of a file system
+        slot.streak = previous.streak + 1
+        if previous.streak > 1:  # evict streamed data first: unlike file system metadata, it is rarely reread
             self._slots.move_to_end(earlier, last=False)
-        paces, least = [line.pace for line in self._reader.lines], min(NEAR_AHEAD, self._most_ahead)
-        most = concurrency.chunks_in_flight(
-            paces, chunk_bytes=self._geometry.chunk_bytes, least=least, most=self._most_ahead
+        states, minimum = [limiter.pace for limiter in self._reader.lines], min(NEAR_AHEAD, self._most_ahead)
+        window = concurrency.chunks_in_flight(
+            states, chunk_bytes=self._geometry.chunk_bytes, least=minimum, most=self._most_ahead
         )
-        for place in part.with_data[at + 1 : at + 1 + min(2 * (slot.streak - 1), most)].tolist():
-            if first + place not in self._slots:
+        for ahead in part.with_data[at + 1 : at + 1 + min(2 * (slot.streak - 1), window)].tolist():
+            if first + ahead not in self._slots:
                 try:
-                    self._pool.submit(self._fetch, self._slot(first + place, part, place), first + place, part, place)
-                except RuntimeError:  # it is closed, or no thread can be started: nobody may wait for that chunk
-                    del self._slots[first + place]
+                    self._pool.submit(self._fetch, self._slot(first + ahead, part, ahead), first + ahead, part, ahead)
+                except RuntimeError:  # closed or out of threads: no reader must wait for this slot
+                    del self._slots[first + ahead]
                     return
 
     def _fetch(self, slot: _Slot, index: int, part: _Part, position: int) -> None:

@@ -1,7 +1,7 @@
 """Speaks the NBD protocol with one client, for one read-only disk.
 
 It offers the fixed newstyle handshake, structured replies, and the context base:allocation. The protocol is described in
-doc/proto.md of github.com/NetworkBlockDevice/nbd. No length that a client sends makes it take more than MOST_READ_BYTES.
+doc/proto.md of github.com/NetworkBlockDevice/nbd. A request can allocate at most `MAX_READ_BYTES`.
 """
 
 from __future__ import annotations
@@ -22,18 +22,18 @@ GREETING = b"NBDMAGICIHAVEOPT" + struct.pack(">H", 0b11)
 OPTION_MAGIC, OPTION_REPLY_MAGIC = b"IHAVEOPT", 0x3E889045565A9
 REQUEST_MAGIC, SIMPLE_MAGIC, STRUCTURED_MAGIC = 0x25609513, 0x67446698, 0x668E33EF
 READ_ONLY = 0b11
-"""With HAS_FLAGS."""
+"""The transmission flags HAS_FLAGS and READ_ONLY."""
 ALLOCATION, ALLOCATION_ID = b"base:allocation", 1
 HOLE_OF_ZEROS = 0b11
 ONLY_ONE_EXTENT = 1 << 3
 INFO_EXPORT, INFO_BLOCK_SIZE = 0, 3
 EPERM, EIO, EINVAL = 1, 5, 22
-"""As the protocol numbers them."""
+"""The error numbers of the protocol, which do not depend on the platform."""
 MOST_OPTION_BYTES = 64 << 10
 MOST_READ_BYTES = 32 << 20
 SMALL_BYTES = 2 << 20
 _LARGE_REPLY = threading.Lock()
-"""Only one client at a time gets a larger simple reply, which is in memory as a whole."""
+"""Only one client at a time gets a simple reply above `SMALL_REPLY_BYTES`, because it is built in memory."""
 
 
 class Option(IntEnum):
@@ -67,8 +67,6 @@ class Command(IntEnum):
 
 
 class Chunk(IntEnum):
-    """The parts of a structured reply."""
-
     DATA = 1
     HOLE = 2
     BLOCK_STATUS = 5
@@ -86,12 +84,12 @@ class Disk(Protocol):
 
 
 class _Ended(Exception):
-    """The client has left, or has sent something after which the next message cannot be found."""
+    """The client has disconnected, or has sent something after which the next message cannot be found."""
 
 
 class Session:
-    """`receive` returns fewer bytes than asked for only at the end. `on_error` gets the cause of each I/O error before
-    the client learns of it."""
+    """The connection to one client. `receive` may return fewer bytes than requested only at the end of the stream.
+    `on_error` gets the cause of each I/O error before the client does."""
 
     def __init__(
         self,
@@ -104,7 +102,7 @@ class Session:
         self._is_structured = self._tells_holes = False
 
     def run(self) -> None:
-        """Serve until the client leaves. Raises what `receive` and `send` raise."""
+        """Serve until the client disconnects. Raises what `receive` and `send` raise."""
         with suppress(_Ended):
             self._send(GREETING)
             [flags] = self._take(">I")
@@ -124,7 +122,7 @@ class Session:
         return struct.unpack(form, self._bytes(struct.calcsize(form)))
 
     def _option(self, *, wants_zeros: bool) -> bool:
-        """Answer one option. Returns True if the handshake is over."""
+        """Receive one handshake option and reply to it. Return True if the handshake is complete."""
         magic, option, length = self._take(">8sII")
         if magic != OPTION_MAGIC or length > MOST_OPTION_BYTES:
             raise _Ended
@@ -164,7 +162,7 @@ class Session:
         return bool(option == Option.GO)
 
     def _has_context(self, option: int, body: bytes) -> bool:
-        """True if the client asks for base:allocation. Raises ValueError."""
+        """Return whether the option requests base:allocation; SET_META_CONTEXT also stores that. Raises ValueError."""
         if option == Option.SET_META_CONTEXT:
             self._tells_holes = False
         _, rest = _counted(body)
@@ -219,7 +217,7 @@ class Session:
 
     def _read_at_once(self, cookie: int, offset: int, length: int) -> None:
         with _LARGE_REPLY if length > SMALL_BYTES else nullcontext():
-            # A simple reply cannot fail once it has begun. It is a copy, so that it holds no whole chunks.
+            # A simple reply cannot fail once begun, so read everything first. Copying lets the chunks be freed.
             reply = bytearray(struct.pack(">IIQ", SIMPLE_MAGIC, 0, cookie))
             for piece in self._disk.read(offset, length):
                 reply += bytes(piece) if isinstance(piece, int) else piece
@@ -242,7 +240,7 @@ class Session:
 
 
 def _counted(body: bytes) -> tuple[bytes, bytes]:
-    """Split off a text that follows its length. Raises ValueError."""
+    """Return the length-prefixed string at the start of `body`, and the rest. Raises ValueError."""
     end = 4 + int.from_bytes(body[:4], "big")
     if len(body) < end:
         raise ValueError(end)
@@ -250,7 +248,7 @@ def _counted(body: bytes) -> tuple[bytes, bytes]:
 
 
 def _check_request_of_infos(body: bytes) -> None:
-    """Any name means our disk, and every client gets the same infos. Raises ValueError."""
+    """Raise ValueError for a malformed INFO or GO option. Its export name and information requests are ignored."""
     _, rest = _counted(body)
     if len(rest) != 2 + 2 * int.from_bytes(rest[:2], "big"):
         raise ValueError(len(rest))

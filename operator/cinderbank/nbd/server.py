@@ -1,4 +1,4 @@
-"""Serves a backup on a Unix socket that only this user can open, and keeps it from being deleted meanwhile."""
+"""Serves a backup on a Unix socket that only this user can open, and pins it against garbage collection."""
 
 from __future__ import annotations
 
@@ -23,9 +23,9 @@ from cinderbank.nbd.protocol import Disk, Session
 log = logging.getLogger(__name__)
 
 MOST_CLIENTS = 8
-"""Each may hold a chunk beside the cache."""
+"""Each client may hold one chunk in memory in addition to the cache."""
 MOST_PATH_BYTES = 103
-"""The address of a Unix socket holds no more on macOS; on Linux 107."""
+"""The limit for the path of a Unix socket on macOS. Linux allows 107."""
 OnError = Callable[[CinderbankError], None]
 
 
@@ -37,9 +37,9 @@ def uri_of(path: Path) -> str:
 def served(bank: StoredBank, reader: BackupReader, path: Path, on_error: OnError) -> Iterator[None]:
     """Serve this backup while the block runs. `on_error` gets the cause of each I/O error, from any thread. Raises
     InvalidSpec for a path that cannot be used, SourceGone if the backup was deleted."""
-    about = reader.manifest.description
+    backup = reader.manifest.description
     with ExitStack() as stack:
-        pin = stack.enter_context(bank.pinned(partial(bank.pin, about.site, about.backup_id)))
+        pin = stack.enter_context(bank.pinned(partial(bank.pin, backup.site, backup.backup_id)))
         if pin:
             stack.enter_context(heartbeats(partial(bank.heartbeat, pin)))
         disk = stack.enter_context(closing(CachedDisk(reader)))
@@ -49,7 +49,7 @@ def served(bank: StoredBank, reader: BackupReader, path: Path, on_error: OnError
 
 @contextmanager
 def listening(disk: Disk, path: Path, on_error: OnError) -> Iterator[None]:
-    """As `served`, for any disk. At the end all clients are disconnected, and the socket is removed."""
+    """Serve a disk on the Unix socket `path` during the block. Then disconnect all clients and remove the socket."""
     _make_room(path)
     with _Server(path, disk, on_error) as server:
         try:
@@ -70,7 +70,7 @@ def listening(disk: Disk, path: Path, on_error: OnError) -> Iterator[None]:
 
 
 def _make_room(path: Path) -> None:
-    """Remove the socket of a server that was killed. Raises InvalidSpec for anything else at this path."""
+    """Remove the stale socket of a killed server. Raises InvalidSpec if the path is too long or otherwise in use."""
     if len(os.fsencode(path)) > MOST_PATH_BYTES:
         raise InvalidSpec(
             f"the path of a socket may have {MOST_PATH_BYTES} bytes, and {path} has more; use a shorter one"
@@ -88,7 +88,7 @@ def _make_room(path: Path) -> None:
 
 
 class _Server(socketserver.ThreadingUnixStreamServer):
-    daemon_threads = True  # the end does not wait for a store that hangs
+    daemon_threads = True  # shutdown must not wait for a store that hangs
 
     def __init__(self, path: Path, disk: Disk, on_error: OnError) -> None:
         super().__init__(os.fspath(path), socketserver.BaseRequestHandler, bind_and_activate=False)
@@ -97,18 +97,18 @@ class _Server(socketserver.ThreadingUnixStreamServer):
 
     def verify_request(self, request: object, client_address: object) -> bool:
         assert isinstance(request, socket.socket)
-        if has_room := len(self._clients) < MOST_CLIENTS:
+        if is_accepted := len(self._clients) < MOST_CLIENTS:
             self._clients.add(request)
         else:
             log.warning(
                 "a client was refused: %d are connected; use fewer connections, or a second server", MOST_CLIENTS
             )
-        return has_room
+        return is_accepted
 
     def finish_request(self, request: object, client_address: object) -> None:
         assert isinstance(request, socket.socket)
         try:
-            with suppress(OSError), request.makefile("rb") as incoming:  # the client has left
+            with suppress(OSError), request.makefile("rb") as incoming:  # the client has disconnected
                 request.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 4 << 20)
                 Session(self._disk, incoming.read, request.sendall, self._on_error).run()
         finally:

@@ -1,8 +1,5 @@
-"""The client for Cinder, the OpenStack block storage service: ports.Cinder over its API v3.
-
-Each request names the lowest microversion that it needs, because a higher one also changes other behaviour. No request
-uses all_tenants.
-"""
+"""The client for Cinder (block storage): ports.Cinder over its API v3. Each request names the lowest microversion that
+it needs, because a higher one also changes other behaviour. No request uses all_tenants."""
 
 from __future__ import annotations
 
@@ -51,10 +48,10 @@ from cinderbank.runs.intents import BACKUP_TAG, TEMPORARY
 T = TypeVar("T")
 
 UPLOAD_MICROVERSION = "3.1"
-"""The first that accepts `visibility`. With 3.0 Cinder answers 400."""
+"""The first version that accepts `visibility`. With 3.0 Cinder responds with 400."""
 
 SNAPSHOTS_MICROVERSION = "3.22"
-"""The first that filters by metadata. From 3.66 on `force` is not accepted."""
+"""The first version that filters by metadata. From 3.66 on `force` is not accepted."""
 
 MESSAGES_MICROVERSION = "3.5"
 """Messages exist since 3.3, their filters since 3.5."""
@@ -93,29 +90,28 @@ class OpenStackCinder:
         return self._volumes({}, Call("list", "the volumes of the project"))
 
     def volumes_tagged(self, key: str, value: str) -> Sequence[VolumeFacts]:
-        """Cinder parses the filter as a Python literal. If an administrator has removed `metadata` from the allowed
-        filters, Cinder ignores it below 3.31 and refuses it above. So no microversion is used, and the result is
-        filtered again."""
+        """List the volumes with this metadata entry. Cinder parses the filter as a Python literal. If an administrator
+        has removed `metadata` from the allowed filters, Cinder ignores it below 3.31 and refuses it above. So no
+        microversion is used, and the result is filtered again."""
         call = Call("list", f"volumes with metadata {key}={value}")
 
-        def read_with(tag: dict[str, str]) -> list[tuple[str, VolumeFacts]]:
+        def list_by_tag(tag: dict[str, str]) -> list[tuple[str, VolumeFacts]]:
             found = self._volumes(
                 {"metadata": str(tag)}, call, lambda item: tag.items() <= _metadata(item, call).items()
             )
             return [(each.metadata.get(key, ""), each) for each in found]
 
-        return _tagged(self._lists.volumes, key, value, read_with)
+        return _tagged(self._lists.volumes, key, value, list_by_tag)
 
     @property
     def url(self) -> str:
-        """The endpoint that requests are sent to."""
         with mapped(Call("find", "the endpoint of Cinder")):
             return str(self._cinder.get_endpoint() or "")
 
     def snapshots_tagged(self, key: str, value: str) -> Sequence[SnapshotFacts]:
         call = Call("list", f"snapshots with metadata {key}={value}")
 
-        def read_with(tag: dict[str, str]) -> list[tuple[str, SnapshotFacts]]:
+        def list_by_tag(tag: dict[str, str]) -> list[tuple[str, SnapshotFacts]]:
             found = pages(
                 self._cinder,
                 "/snapshots/detail",
@@ -131,7 +127,7 @@ class OpenStackCinder:
                 if tag.items() <= (metadata := _metadata(item, call)).items()
             ]
 
-        return oldest_first(_tagged(self._lists.snapshots, key, value, read_with))
+        return oldest_first(_tagged(self._lists.snapshots, key, value, list_by_tag))
 
     def messages(self, resource_id: str, *, since: datetime) -> Sequence[UserMessage]:
         call = Call("list", f"messages of {resource_id}")
@@ -145,8 +141,8 @@ class OpenStackCinder:
         found = [read_message(item, call) for item in items[:100]]
         # Old clouds truncate the time to seconds, or ignore the filter.
         earliest = since.replace(microsecond=0)
-        ours = [it for it in found if it.resource_id == resource_id and it.created_at >= earliest]
-        return sorted(ours, key=lambda message: message.created_at, reverse=True)
+        matching = [it for it in found if it.resource_id == resource_id and it.created_at >= earliest]
+        return sorted(matching, key=lambda message: message.created_at, reverse=True)
 
     def volume_types(self) -> Sequence[VolumeTypeFacts]:
         call = Call("list", "volume types")
@@ -162,7 +158,8 @@ class OpenStackCinder:
         return self._quota.left()
 
     def volume_encryption(self, volume_id: VolumeId) -> VolumeEncryption | None:
-        """Forbidden if an administrator hides it from members (volume_extension:volume_encryption_metadata)."""
+        """Return the volume's encryption, or None if it has none or is gone. Raises Forbidden if an administrator hides
+        it from members (volume_extension:volume_encryption_metadata)."""
         call = Call("read", f"the encryption of volume {volume_id}")
         path = f"/volumes/{uuid(volume_id, 'volume')}/encryption"
         try:
@@ -213,7 +210,7 @@ class OpenStackCinder:
         metadata: Mapping[str, str],
     ) -> VolumeFacts:
         call = Call("create", f"volume {name!r}" + (f" from image {image_id}" if image_id else ""), makes=True)
-        wanted = {
+        fields = {
             "imageRef": None if image_id is None else uuid(image_id, "image"),
             "size": size_gib,
             "name": name,
@@ -222,16 +219,16 @@ class OpenStackCinder:
             "volume_type": volume_type,
             "availability_zone": availability_zone,
         }
-        given = {key: value for key, value in wanted.items() if value is not None}
+        volume = {key: value for key, value in fields.items() if value is not None}
         if image_id is not None:
             self._token.freshen()
-        return self._create_volume(given, call)
+        return self._create_volume(volume, call)
 
     def upload_to_image(self, volume_id: VolumeId, *, image_name: str, disk_format: str) -> ImageId:
-        """Raises Conflict if the volume is already `uploading`. If the copy fails, Cinder deletes the image and creates
-        a message about the volume."""
-        what = f"volume {volume_id} to a {disk_format} image"
-        call = Call("upload", what, makes=True, disk_format=disk_format)
+        """Start copying the volume to a new image. Raises Conflict if the volume is already `uploading`. If the copy
+        fails, Cinder deletes the image and creates a message about the volume."""
+        resource = f"volume {volume_id} to a {disk_format} image"
+        call = Call("upload", resource, makes=True, disk_format=disk_format)
         upload = {
             "image_name": image_name,
             "disk_format": disk_format,
@@ -294,7 +291,7 @@ class OpenStackCinder:
         self._act(volume_id, "os-set_bootable", {"bootable": bootable}, call)
 
     def delete_image_metadata(self, volume_id: VolumeId, keys: Sequence[str]) -> None:
-        """Cinder answers 404 for a missing key and for a missing volume. So the volume is read afterwards."""
+        """Delete the keys. A 404 can mean a missing key or a missing volume, so the volume is then read."""
         call = Call("delete image metadata of", f"volume {volume_id}")
         for key in keys:
             try:
@@ -312,18 +309,18 @@ class OpenStackCinder:
         self._act(volume_id, "os-set_image_metadata", {"metadata": dict(metadata)}, call)
 
     def delete_snapshot(self, snapshot_id: SnapshotId) -> None:
-        """On Ceph a snapshot that has a clone may become `available` again."""
+        """Request the deletion. On Ceph, a snapshot that has a clone may become `available` again."""
         self._delete(f"/snapshots/{uuid(snapshot_id, 'snapshot')}", f"snapshot {snapshot_id}")
 
     def delete_volume(self, volume_id: VolumeId) -> None:
-        """Never cascades and never forces."""
+        """Request the deletion, without `cascade` or `force`."""
         self._delete(f"/volumes/{uuid(volume_id, 'volume')}", f"volume {volume_id}")
 
     # --- shared --------------------------------------------------------------------------------
 
-    def _find(self, kind: str, identifier: str, owner: str, parse: Callable[[object, Call], T]) -> T | None:
-        """The object. None for a 404, and for an object of another project, which an administrator can see. A 404 that
-        is not from Cinder itself raises Unavailable."""
+    def _find(self, kind: str, identifier: str, owner_key: str, parse: Callable[[object, Call], T]) -> T | None:
+        """Return the volume or snapshot, or None if it is missing or in another project, which an administrator can
+        see. A 404 that is not from Cinder itself raises Unavailable."""
         if not is_uuid(identifier):
             return None
         call = Call("read", f"{kind} {identifier}")
@@ -333,36 +330,36 @@ class OpenStackCinder:
             return None
         if not isinstance(body, dict):
             raise unexpected(call, f"`{kind}` is missing")
-        return parse(body, call) if self._is_ours(body, owner) else None
+        return parse(body, call) if self._is_ours(body, owner_key) else None
 
     def _read_if_offered(
         self, path: str, call: Call, params: Mapping[str, str] | None = None, microversion: str | None = None
     ) -> Mapping[str, Any] | None:
-        """None if this cloud does not support the request, or does not allow it."""
+        """Send a GET. Return None if this cloud does not support the request, or does not allow it."""
         try:
             return read(self._cinder, path, call, params=params, microversion=microversion)
         except (SourceGone, Unsupported, Forbidden):
             return None
 
     def _volumes(
-        self, params: Mapping[str, str], call: Call, wanted: Callable[[Any], bool] = lambda item: True
+        self, params: Mapping[str, str], call: Call, matches: Callable[[Any], bool] = lambda item: True
     ) -> list[VolumeFacts]:
-        found, left_bytes = list[VolumeFacts](), KEPT_LIMIT_BYTES
+        volumes, remaining_bytes = list[VolumeFacts](), KEPT_LIMIT_BYTES
         for item in pages(self._cinder, "/volumes/detail", call, key="volumes", params=params):
-            if not self._is_ours(item) or not wanted(item):
+            if not self._is_ours(item) or not matches(item):
                 continue
             volume = read_volume(item, call)
-            found.append(volume)
+            volumes.append(volume)
             texts = chain.from_iterable((*volume.metadata.items(), *volume.image_metadata.items()))
-            left_bytes -= sum(map(getsizeof, texts))
-            if left_bytes < 0:
+            remaining_bytes -= sum(map(getsizeof, texts))
+            if remaining_bytes < 0:
                 raise unexpected(call, f"the metadata of all volumes takes more than {KEPT_LIMIT_BYTES} bytes")
-        return oldest_first(found)
+        return oldest_first(volumes)
 
-    def _is_ours(self, body: Any, owner: str = OWNER) -> bool:
+    def _is_ours(self, body: Any, owner_key: str = OWNER) -> bool:
         with mapped(Call("read", "the project of these credentials")):
             project = self._session.get_project_id()
-        return bool(body.get(owner, project) == project)
+        return bool(body.get(owner_key, project) == project)
 
     def _create_volume(self, volume: Mapping[str, Any], call: Call) -> VolumeFacts:
         response = write(self._cinder, "POST", "/volumes", call, {"volume": volume})
@@ -380,7 +377,7 @@ class OpenStackCinder:
         return write(self._cinder, "POST", path, call, {action: arguments}, microversion)
 
     def _delete(self, path: str, resource: str) -> None:
-        """Cinder answers 400 if a status, a snapshot or a clone prevents the delete: Conflict."""
+        """Delete the resource if it exists. Raises Conflict if its status, a snapshot or a clone prevents that."""
         call = Call("delete", resource, bad_request=Conflict)
         with suppress(SourceGone):
             write(self._cinder, "DELETE", path, call, expected=(202, 204))
@@ -391,17 +388,17 @@ def _metadata(item: object, call: Call) -> dict[str, str]:
 
 
 def _tagged(
-    lists: SharedList[T], key: str, value: str, read_with: Callable[[dict[str, str]], list[tuple[str, T]]]
+    lists: SharedList[T], key: str, value: str, list_by_tag: Callable[[dict[str, str]], list[tuple[str, T]]]
 ) -> list[T]:
-    """The resources with this tag. Backups that wait at the same time share a list of everything temporary. Volumes of
-    restores are not in it, because they stay, and it would grow with each."""
+    """Return the resources with this tag. Backups that wait at the same time share one listing of all temporary
+    resources. Restored volumes are not in it, because they remain, and it would grow with every restore."""
     if key != BACKUP_TAG:
         lists = SharedList()
-    return lists.get(value, lambda values: read_with({key: value} if len(values) == 1 else TEMPORARY))
+    return lists.get(value, lambda values: list_by_tag({key: value} if len(values) == 1 else TEMPORARY))
 
 
 def read_volume(content: object, call: Call) -> VolumeFacts:
-    """An answer of GET /v3/{project}/volumes/{id}, of the detailed list, or of a create."""
+    """Parse the response to GET /v3/{project}/volumes/{id} or to a create, or an entry of the detailed list."""
     body = Body(content, call)
     snapshot_id = body.optional_id("snapshot_id")
     return VolumeFacts(
@@ -426,7 +423,7 @@ def read_volume(content: object, call: Call) -> VolumeFacts:
 
 
 def read_volume_encryption(content: object, call: Call) -> VolumeEncryption | None:
-    """An answer of GET /v3/{project}/volumes/{id}/encryption. It has no provider if the volume is not encrypted."""
+    """Parse the response to GET /v3/{project}/volumes/{id}/encryption. Return None if the volume is not encrypted."""
     body = Body(content, call)
     if not body.text("provider"):
         return None
@@ -440,7 +437,7 @@ def read_volume_encryption(content: object, call: Call) -> VolumeEncryption | No
 
 
 def read_snapshot(content: object, call: Call) -> SnapshotFacts:
-    """An answer of GET /v3/{project}/snapshots/{id}, of the detailed list, or of a create."""
+    """Parse the response to GET /v3/{project}/snapshots/{id} or to a create, or an entry of the detailed list."""
     body = Body(content, call)
     return SnapshotFacts(
         id=SnapshotId(body.id()),
@@ -453,7 +450,7 @@ def read_snapshot(content: object, call: Call) -> SnapshotFacts:
 
 
 def read_volume_type(content: object, call: Call) -> VolumeTypeFacts:
-    """One entry of GET /v3/{project}/types. Users may see these extra specs."""
+    """Parse one entry of GET /v3/{project}/types. Users may see these extra specs."""
     body = Body(content, call)
     specs = body.texts("extra_specs")
     zones = specs.get("RESKEY:availability_zones", "")
@@ -464,7 +461,7 @@ def read_volume_type(content: object, call: Call) -> VolumeTypeFacts:
 
 
 def read_availability_zones(content: Mapping[str, Any], call: Call) -> list[str]:
-    """An answer of GET /v3/{project}/os-availability-zone. Disabled zones are included, because Cinder accepts them."""
+    """Parse GET /v3/{project}/os-availability-zone. Disabled zones are included, because Cinder accepts them."""
     zones = content.get("availabilityZoneInfo")
     if not isinstance(zones, list) or len(zones) > ENTRIES_LIMIT:
         raise unexpected(call, f"`availabilityZoneInfo` is not a list of at most {ENTRIES_LIMIT} entries")
@@ -472,7 +469,7 @@ def read_availability_zones(content: Mapping[str, Any], call: Call) -> list[str]
 
 
 def read_message(content: object, call: Call) -> UserMessage:
-    """One entry of GET /v3/{project}/messages."""
+    """Parse one entry of GET /v3/{project}/messages."""
     body = Body(content, call)
     return UserMessage(
         event_id=body.needed_text("event_id"),

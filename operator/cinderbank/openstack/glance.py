@@ -1,7 +1,5 @@
-"""The client for Glance, the OpenStack image service: ports.Glance and ports.ImageData over its API v2.
-
-The SDK's proxy does not raise on 4xx and 5xx, so the status of every answer is checked here.
-"""
+"""The client for Glance, the OpenStack image service: ports.Glance and ports.ImageData over its API v2. The SDK's proxy
+does not raise on 4xx and 5xx, so the status of every response is checked here."""
 
 from __future__ import annotations
 
@@ -32,10 +30,9 @@ CONNECT_SECONDS = 10.0
 READ_SECONDS = 120.0
 NEW_TOKEN_SECONDS = 60.0
 CONTINUATIONS = 16
-"""A download is resumed at most this many times."""
 
 COMMIT_SECONDS = 1800.0
-"""After the last byte, Glance may take this long to store the object before it answers."""
+"""After the last byte, Glance may take this long to store the object before it responds."""
 
 
 class OpenStackGlance:
@@ -58,23 +55,23 @@ class OpenStackGlance:
         return found
 
     def images_named(self, name: str) -> Sequence[ImageFacts]:
-        """Hidden images (os_hidden) and images of other projects are not included. Glance interprets a name that begins
-        with an operator (`in:`), so the names in the answer are compared again."""
+        """List the project's own images with this name, except hidden ones (os_hidden). Glance interprets a name that
+        begins with an operator (`in:`), so the names in the response are compared again."""
         call = Call("list", f"images named {name!r}")
         with mapped(call):
             owner = self._session.get_project_id() or ""  # connect() has checked that there is one
 
         def read_named(names: Sequence[str]) -> list[tuple[str, ImageFacts]]:
-            asked = name if len(names) == 1 else f"in:{','.join(names)}"
-            found = pages(self._image, "/images", call, key="images", params={"name": asked, "owner": owner})
-            ours = [item for item in found if item.get("name") in names and item.get("owner") == owner]
-            return [(image.name, image) for image in (read_image(item, call) for item in ours)]
+            name_filter = name if len(names) == 1 else f"in:{','.join(names)}"
+            found = pages(self._image, "/images", call, key="images", params={"name": name_filter, "owner": owner})
+            matching = [item for item in found if item.get("name") in names and item.get("owner") == owner]
+            return [(image.name, image) for image in (read_image(item, call) for item in matching)]
 
         return oldest_first(self._lists.images.get(name, read_named))
 
     def create_image(self, *, name: str, disk_format: str, encryption_key_id: str | None = None) -> ImageFacts:
-        """This does not use the SDK's create_image, which adds owner_specified.openstack.* properties
-        that volumes created from the image would inherit."""
+        """Create a private image without data. The SDK's create_image is not used, because it adds
+        owner_specified.openstack.* properties that volumes created from the image would inherit."""
         call = Call("create", f"{disk_format} image {name!r}", makes=True, disk_format=disk_format)
         json = {"name": name, "disk_format": disk_format, "container_format": "bare", "visibility": "private"}
         if encryption_key_id is not None:
@@ -94,15 +91,15 @@ class OpenStackGlance:
     @contextmanager
     def download(self, image_id: ImageId, size_bytes: int, block_bytes: int = BLOCK_BYTES) -> Iterator[Iterator[bytes]]:
         call = Call("read", f"data of image {image_id}")
-        with closing(self._get_data(image_id, 0, call)) as answer:
-            if answer.status_code == 204:
+        with closing(self._get_data(image_id, 0, call)) as response:
+            if response.status_code == 204:
                 raise DataCorrupt(f"image {image_id} is active, but Glance has no data for it (204)")
-            if answer.status_code != 200:
-                raise refusal(answer, call)
-            announced = answer.headers.get("Content-Length")
+            if response.status_code != 200:
+                raise refusal(response, call)
+            announced = response.headers.get("Content-Length")
             if announced is not None and announced != str(size_bytes):
                 raise DataCorrupt(f"image {image_id}: Glance announces {announced[:32]} bytes, expected {size_bytes}")
-            with closing(self._blocks(answer, image_id, size_bytes, block_bytes, call)) as blocks:
+            with closing(self._blocks(response, image_id, size_bytes, block_bytes, call)) as blocks:
                 yield blocks
 
     def _get_data(self, image_id: ImageId, start: int, call: Call) -> Any:
@@ -114,13 +111,13 @@ class OpenStackGlance:
             return self._image.get(path, headers=headers, stream=True, timeout=timeout)
 
     def _blocks(
-        self, answer: Any, image_id: ImageId, size_bytes: int, block_bytes: int, call: Call
+        self, response: Any, image_id: ImageId, size_bytes: int, block_bytes: int, call: Call
     ) -> Generator[bytes, None, None]:
-        position = continued_at = continuations = 0
+        position = resumed_at = resumes = 0
         while True:
-            broken: CinderbankError | None = None
+            read_error: CinderbankError | None = None
             try:
-                blocks = answer.iter_content(block_bytes)
+                blocks = response.iter_content(block_bytes)
                 while True:
                     # Only reads are covered: an exception of the consumer between two blocks is not Glance's.
                     with mapped(call):
@@ -130,40 +127,40 @@ class OpenStackGlance:
                     position += len(block)
                     yield block
             except (Unavailable, OutcomeUnknown) as error:
-                broken = error
+                read_error = error
             finally:
-                answer.close()
+                response.close()
             if position >= size_bytes:
-                return  # or more: the caller counts
+                return  # the caller detects excess data
             # Give up if the last connection brought no data.
-            rest = None
-            if position != continued_at and continuations < CONTINUATIONS:
-                rest = self._rest(image_id, position, size_bytes, call)
-            if rest is None:
-                if broken is not None:
-                    raise broken
+            resumed = None
+            if position != resumed_at and resumes < CONTINUATIONS:
+                resumed = self._rest(image_id, position, size_bytes, call)
+            if resumed is None:
+                if read_error is not None:
+                    raise read_error
                 return
-            answer, continued_at, continuations = rest, position, continuations + 1
+            response, resumed_at, resumes = resumed, position, resumes + 1
 
     def _rest(self, image_id: ImageId, position: int, size_bytes: int, call: Call) -> Any:
-        """The answer with the rest of the data, or None. Old versions of Glance answer 206 with all of the data, others
-        400 or 200. So only an answer with exactly the requested range is used."""
+        """Return a response with the data from `position` on, or None. Old versions of Glance respond with 206 and all
+        of the data, others with 400 or 200. So only a response with exactly the requested range is used."""
         try:
-            answer = self._get_data(image_id, position, call)
+            response = self._get_data(image_id, position, call)
         except CinderbankError:
             return None
-        said = answer.headers.get("Content-Range"), answer.headers.get("Content-Length")
-        wanted = f"bytes {position}-{size_bytes - 1}/{size_bytes}", str(size_bytes - position)
-        if answer.status_code == 206 and said == wanted:
-            return answer
-        answer.close()
+        actual = response.headers.get("Content-Range"), response.headers.get("Content-Length")
+        expected = f"bytes {position}-{size_bytes - 1}/{size_bytes}", str(size_bytes - position)
+        if response.status_code == 206 and actual == expected:
+            return response
+        response.close()
         return None
 
     def upload(self, image_id: ImageId, body: Body) -> None:
         call = Call("write", f"data of image {image_id}")
         with mapped(call):
             self._freshen_token()
-            answer = self._image.put(
+            response = self._image.put(
                 f"/images/{image_id}/file",
                 data=body,
                 headers={"Content-Type": "application/octet-stream", "X-OpenStack-Image-Size": str(len(body))},
@@ -173,12 +170,12 @@ class OpenStackGlance:
                 log=False,
                 timeout=(CONNECT_SECONDS, COMMIT_SECONDS),
             )
-        if answer.status_code != 204:
-            raise _upload_refused(refusal(answer, call), image_id)
+        if response.status_code != 204:
+            raise _upload_refused(refusal(response, call), image_id)
 
     def _freshen_token(self) -> None:
-        """Some stores of Glance use the token again after the last byte. A new token costs Keystone about 0.3 s
-        (bcrypt), so that of a new connection is used."""
+        """Log in again, because some stores of Glance use the token after the last byte of an upload. A login costs
+        Keystone about 0.3 s (bcrypt), so a recent token is kept."""
         if self._monotonic() - self._token_since < NEW_TOKEN_SECONDS:
             return
         self._session.invalidate()
@@ -202,8 +199,7 @@ def _upload_refused(error: CinderbankError, image_id: ImageId) -> CinderbankErro
 
 
 def read_image(content: object, call: Call) -> ImageFacts:
-    """An answer of GET /v2/images/{id}, or an entry of its list. A `queued` image may have neither formats nor
-    sizes."""
+    """Parse GET /v2/images/{id}, or an entry of the list. A `queued` image may have neither formats nor sizes."""
     body = http.Body(content, call)
     return ImageFacts(
         id=ImageId(body.id()),

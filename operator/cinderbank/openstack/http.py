@@ -1,4 +1,4 @@
-"""Sends requests to OpenStack, checks the answers, and translates all errors into those of errors.py."""
+"""Sends requests to OpenStack, checks the responses, and translates all errors into those of errors.py."""
 
 from __future__ import annotations
 
@@ -35,21 +35,20 @@ from cinderbank.facts import ImageFacts, SnapshotFacts, VolumeFacts
 from cinderbank.logs import redact
 from cinderbank.runs.image_format import IMAGE_FORMAT_REFUSED
 
-# The text of an HTTP answer: limited in length, without mark-up and secrets.
 
 TEXT_LIMIT = 400
-"""A message of ours repeats at most this many characters of a service's text."""
+"""An error message quotes at most this many characters of a service's text."""
 
 _SCANNED = 16_384
 _HEADING = re.compile(r"(?is)<(title|h1)[^>]{0,200}>.{0,200}?</\1>")
-"""Glance answers in HTML whatever format was requested, and repeats the status twice before the reason."""
+"""Glance responds in HTML whatever format was requested, and repeats the status twice before the reason."""
 
 _MARKUP = re.compile(r"<[^>]{0,200}>")
 _BLANKS = re.compile(r"\s+")
 
 
 def tidy(text: str) -> str:
-    """The text in one line of at most TEXT_LIMIT characters, without mark-up, tokens and passwords."""
+    """Return the text as one line of at most `MAX_QUOTED_CHARS`, without mark-up, tokens and passwords."""
     text = _MARKUP.sub(" ", _HEADING.sub(" ", text[:_SCANNED]))
     text = redact(_BLANKS.sub(" ", html.unescape(text)).strip())
     text = "".join(char for char in text if char.isprintable())
@@ -57,11 +56,11 @@ def tidy(text: str) -> str:
 
 
 def said(response: requests.Response) -> str:
-    """The error message in an answer: Cinder's {"badRequest": {"message"}}, Keystone's {"error": ...}, Glance's
+    """Return a response's error message: Cinder's {"badRequest": {"message"}}, Keystone's {"error": ...}, Glance's
     {"message"} or HTML, or the list of the API guidelines. Otherwise the start of the body.
 
-    If the answer is not from an OpenStack service, only the reason phrase is returned. The project's clouds.yaml
-    chooses the host, and a project must not be able to read what other servers in the operator's network answer.
+    If the response is not from an OpenStack service, only the reason phrase is returned. The project's clouds.yaml
+    chooses the host, and a project must not be able to read the responses of other servers in the operator's network.
     """
     if request_id(response) is None:
         return tidy(response.reason or "")
@@ -91,7 +90,7 @@ def _message_in(body: object) -> str:
 
 
 def request_id(response: requests.Response) -> str | None:
-    """The id of this request in the cloud's logs. Every OpenStack service sends one."""
+    """Return the id of the request in the cloud's logs. Every OpenStack service sends one."""
     for header in ("x-openstack-request-id", "x-compute-request-id"):
         value = response.headers.get(header)
         if value:
@@ -100,14 +99,14 @@ def request_id(response: requests.Response) -> str | None:
 
 
 def retry_after_seconds(response: requests.Response) -> float | None:
-    """The Retry-After header in seconds. None for a date, and for the 0 that Cinder sends with every quota error."""
+    """Return Retry-After in seconds, or None for a date and for the 0 that Cinder sends with every quota error."""
     value = response.headers.get("Retry-After", "")
     if not re.fullmatch(r"\d{1,6}", value):
         return None
     return float(value) or None
 
 
-# Errors. `mapped` translates exceptions. `refusal` translates answers with an unexpected status, because the SDK's
+# Errors. `translate_errors` handles exceptions. `error_for_response` handles an unexpected status, because the SDK's
 # proxies do not raise on 4xx and 5xx (openstack.proxy.Proxy.request has raise_exc=False).
 
 UNEXPECTED_ANSWER = "UnexpectedAnswer"
@@ -151,7 +150,7 @@ _NEVER_SENT = (
 class Call:
     """Describes a request, for its error message and for the meaning of an error.
 
-    `makes` is true if the request is not idempotent, so that a lost answer is OutcomeUnknown. `bad_request` is the
+    `makes` is true if the request is not idempotent, so that a lost response is OutcomeUnknown. `bad_request` is the
     error for a 400 without a known text; None leaves it Retryable, because Permanent must be proven. `not_found` is the
     error for a 404. `disk_format` is that of the requested image.
     """
@@ -183,7 +182,7 @@ def mapped(call: Call) -> Iterator[None]:
 
 
 def translated(exc: Exception, call: Call) -> CinderbankError:
-    """The most specific error of errors.py for an exception of the SDK or of the libraries below it."""
+    """Return the most specific error of errors.py for an exception of the SDK or of the libraries below it."""
     response = getattr(exc, "response", None)
     if isinstance(response, requests.Response):
         return refusal(response, call)
@@ -204,7 +203,7 @@ def translated(exc: Exception, call: Call) -> CinderbankError:
 
 
 def _unanswered(exc: Exception, call: Call) -> CinderbankError:
-    """There was no answer. Either nothing was sent, or the outcome is unknown.
+    """Return OutcomeUnknown if a request that is not idempotent may have been sent, and otherwise Unavailable.
 
     keystoneauth reports a read timeout as ConnectTimeout, and a reset after the request as ConnectFailure. So its class
     does not tell them apart, but the exception that caused it does.
@@ -216,31 +215,30 @@ def _unanswered(exc: Exception, call: Call) -> CinderbankError:
             reason=TLS_NOT_TRUSTED,
         )
     # The text of the operating system, such as "Connection refused", without those of three libraries around it.
-    why = next((link.strerror for link in chain if isinstance(link, OSError) and isinstance(link.errno, int)), None)
+    cause = next((link.strerror for link in chain if isinstance(link, OSError) and isinstance(link.errno, int)), None)
     pool = next((link.pool for link in chain if isinstance(link, urllib3.exceptions.MaxRetryError)), None)
-    text = tidy(f"no connection to {pool.host}:{pool.port}: {why}" if why and pool else str(exc))
+    text = tidy(f"no connection to {pool.host}:{pool.port}: {cause}" if cause and pool else str(exc))
     if call.makes and not any(isinstance(link, _NEVER_SENT) for link in chain):
         return OutcomeUnknown(f"{call}: the request was sent, but no response was received: {text}")
     return Unavailable(f"{call}: {text}")
 
 
 def _chain(exc: BaseException) -> Iterator[BaseException]:
-    """The exception and everything that caused it, including the exceptions that urllib3 keeps in `reason` and
-    `args`."""
-    todo: list[object] = [exc]
-    seen: set[int] = set()
-    while todo and len(seen) < 50:
-        link = todo.pop()
-        if not isinstance(link, BaseException) or id(link) in seen:
+    """Yield the exception and all its causes, including those that urllib3 keeps in `reason` and `args`."""
+    pending: list[object] = [exc]
+    seen_ids: set[int] = set()
+    while pending and len(seen_ids) < 50:
+        link = pending.pop()
+        if not isinstance(link, BaseException) or id(link) in seen_ids:
             continue
-        seen.add(id(link))
+        seen_ids.add(id(link))
         yield link
-        todo += [link.__cause__, link.__context__, getattr(link, "reason", None), *link.args]
+        pending += [link.__cause__, link.__context__, getattr(link, "reason", None), *link.args]
 
 
 def refusal(response: requests.Response, call: Call, *, quotes_us: bool = False) -> CinderbankError:
-    """The error for an answer with an unexpected status. With `quotes_us` the text of the answer is left out, because
-    it may quote a secret in the request."""
+    """Return the error for a response with an unexpected status. `quotes_us` omits the text of the response, because it
+    may quote a secret of the request."""
     status = response.status_code
     text = said(response)
     error, reason = _kind(status, text, call, from_service=request_id(response) is not None)
@@ -266,13 +264,14 @@ _KINDS: Mapping[int, type[CinderbankError]] = {
 
 
 def _kind(status: int, text: str, call: Call, *, from_service: bool) -> tuple[type[CinderbankError], str | None]:
+    """Return the error class and reason for an HTTP status. `from_service` is false if a proxy may have sent it."""
     if status in (400, 403) and _PROTECTED_TEXTS.search(text):
         return Unsupported, "ImagePropertyProtected"
     if status == 400:
         return _kind_of_bad_request(text, call)
     if status == 404:
         if not from_service:
-            # A proxy without a back end also answers 404. That a resource does not exist must be proven.
+            # A proxy without a back end also returns 404. That a resource does not exist must be proven.
             return Unavailable, UNEXPECTED_ANSWER
         return (InvalidSpec if _TYPE_GONE_TEXTS.search(text) else call.not_found), None
     if status == 415 and call.disk_format != "raw":
@@ -280,7 +279,7 @@ def _kind(status: int, text: str, call: Call, *, from_service: bool) -> tuple[ty
     if status in _KINDS:
         return _KINDS[status], None
     if status >= 500:
-        # Cinder may fail after it has created the resource, and a gateway may time out before Cinder answers.
+        # Cinder may fail after it has created the resource, and a gateway may time out before Cinder responds.
         return (OutcomeUnknown if call.makes else Unavailable), None
     return (OutcomeUnknown if call.makes and status < 300 else Retryable), UNEXPECTED_ANSWER
 
@@ -300,7 +299,7 @@ def _kind_of_bad_request(text: str, call: Call) -> tuple[type[CinderbankError], 
 
 
 # Requests go through the SDK's proxies, which provide token, endpoint, connection pool and timeouts. The SDK's
-# resource classes are not used: they choose microversions by themselves, add properties, and do not check answers.
+# resource classes are not used: they choose microversions by themselves, add properties, and do not check responses.
 
 Facts = TypeVar("Facts")
 
@@ -312,19 +311,19 @@ _UUID = re.compile(r"[0-9a-fA-F]{8}(-?[0-9a-fA-F]{4}){3}-?[0-9a-fA-F]{12}")
 
 
 def is_uuid(text: str) -> bool:
-    """True for a UUID. All ids of Cinder and Glance are UUIDs; anything else could change the path of a URL."""
+    """Return True for a UUID. All ids of Cinder and Glance are UUIDs; anything else could change the path of a URL."""
     return _UUID.fullmatch(text) is not None
 
 
 def uuid(text: str, what: str) -> str:
-    """The id. Raises InvalidSpec if it is not a UUID."""
+    """Return `text`, the id of a resource of the kind `what`. Raises InvalidSpec if it is not a UUID."""
     if not is_uuid(text):
         raise InvalidSpec(f"{what} id {text[:80]!r} is not a UUID")
     return text
 
 
 def optional_service(connection: Connection, service_type: str) -> Proxy:
-    """A proxy for a service that the cloud may not have. Sends nothing."""
+    """Return a proxy for a service that the cloud may not have. Sends nothing."""
     config = connection.config
     return Proxy(
         session=connection.session,
@@ -336,20 +335,20 @@ def optional_service(connection: Connection, service_type: str) -> Proxy:
 
 
 def endpoint(proxy: Proxy, call: Call) -> str | None:
-    """The URL of the service, without a final slash. None if the catalogue does not have it."""
+    """Return the URL of the service without a final slash, or None if the service catalog does not have it."""
     with mapped(call), suppress(keystone.EndpointNotFound):
         return (proxy.get_endpoint() or "").rstrip("/") or None
     return None
 
 
 def read(proxy: Proxy, path: str, call: Call, **options: Any) -> dict[str, Any]:
-    """Send a GET. `options` are `params` and `microversion`."""
+    """Send a GET and return its JSON object. `options` are `params` and `microversion`."""
     return _body(_get(proxy, path, call, **options), call)
 
 
 def _get(proxy: Proxy, path: str, call: Call, **options: Any) -> requests.Response:
-    """Retried once if the connection fails, but not after a 503: keystoneauth would sleep for as long as Retry-After
-    says, and block the thread. The caller checks the status of a streamed answer."""
+    """Send a GET. Retry once if the connection fails, but not after a 503: keystoneauth would block the thread for the
+    time in Retry-After. The caller checks the status of a streamed response."""
     retries = {"connect_retries": 1, "connect_retry_delay": 0.2, "status_code_retries": 0}
     response = _request(proxy, "GET", path, call, **retries, **options)
     if response.status_code != 200 and not options.get("stream"):
@@ -360,20 +359,20 @@ def _get(proxy: Proxy, path: str, call: Call, **options: Any) -> requests.Respon
 def pages(
     proxy: Proxy, path: str, call: Call, *, key: str, params: Mapping[str, str], microversion: str | None = None
 ) -> Iterator[Mapping[str, Any]]:
-    """All items of a list, page by page.
+    """Yield all items of a list, page by page.
 
     A link to the next page only means that there is one. It is not followed, because behind a proxy it often has a host
     or scheme that cannot be reached from outside (Cinder's public_endpoint, Glance's
     oslo_middleware.enable_proxy_headers_parsing).
     """
     marker: str | None = None
-    seen: set[str] = set()
-    left_bytes = LISTING_LIMIT_BYTES
+    seen_markers: set[str] = set()
+    remaining_bytes = LISTING_LIMIT_BYTES
     for _ in range(PAGES_LIMIT):
-        asked = dict(params) | ({"marker": marker} if marker else {})
-        response = _get(proxy, path, call, params=asked, microversion=microversion)
-        left_bytes -= len(response.content)
-        if left_bytes < 0:
+        query = dict(params) | ({"marker": marker} if marker else {})
+        response = _get(proxy, path, call, params=query, microversion=microversion)
+        remaining_bytes -= len(response.content)
+        if remaining_bytes < 0:
             raise unexpected(call, f"the list is longer than {LISTING_LIMIT_BYTES} bytes")
         body = _body(response, call)
         items = body.get(key)
@@ -383,14 +382,14 @@ def pages(
         if not items or not (body.get(f"{key}_links") or body.get("next")):
             return
         marker = items[-1].get("id")
-        if not isinstance(marker, str) or marker in seen:
+        if not isinstance(marker, str) or marker in seen_markers:
             raise unexpected(call, "the next page does not continue after this one")
-        seen.add(marker)
+        seen_markers.add(marker)
     raise unexpected(call, f"there are more than {PAGES_LIMIT} pages")
 
 
 def read_bytes(proxy: Proxy, path: str, call: Call, *, limit: int) -> bytes:
-    """GET binary data. No error repeats it, and at most `limit` bytes are kept in memory."""
+    """GET binary data. No error quotes it, and at most `limit` bytes are kept in memory."""
     headers = {"Accept": "application/octet-stream", "Accept-Encoding": "identity"}
     response = _get(proxy, path, call, headers=headers, stream=True)
     body = bytearray()
@@ -418,10 +417,10 @@ def write(
     expected: tuple[int, ...] = (200, 202),
     quotes_us: bool = False,
 ) -> requests.Response:
-    """Send a POST or DELETE once. The answer has one of the expected statuses. With `quotes_us` an error repeats only
-    the status of the answer, because `json` contains a secret."""
+    """Send a POST, PUT or DELETE once, and raise unless the status is `expected`. Set `quotes_us` if `json` contains a
+    secret: an error then has only the status of the response, not its text."""
     if call.makes:
-        # Get a token first. Otherwise a Keystone that does not answer would look like a create whose answer was lost.
+        # Get a token first. Otherwise a Keystone timeout would look like a create whose response was lost.
         with mapped(Call("log in to", f"the cloud to {call.verb} {call.resource}")):
             proxy.session.get_token()
     response = _request(
@@ -441,7 +440,7 @@ def write(
 
 
 def made(response: requests.Response, call: Call, parse: Callable[[Any], Facts]) -> Facts:
-    """The result of a create. If the answer is invalid, the resource may exist anyway: OutcomeUnknown."""
+    """Parse the response to a create. Raises OutcomeUnknown if it is invalid, as the resource may exist anyway."""
     try:
         return parse(_body(response, call))
     except Unavailable as exc:
@@ -449,7 +448,7 @@ def made(response: requests.Response, call: Call, parse: Callable[[Any], Facts])
 
 
 def unexpected(call: Call, what: str) -> Unavailable:
-    """The error for a valid HTTP answer that does not match the API reference."""
+    """Return the error for a valid HTTP response that does not match the API reference."""
     return Unavailable(f"{call}: unexpected response: {what}", reason=UNEXPECTED_ANSWER)
 
 
@@ -471,13 +470,13 @@ def _body(response: requests.Response, call: Call) -> dict[str, Any]:
 # Reading JSON objects of Cinder and Glance. The cloud is not trusted.
 
 NAME_LIMIT = 1024
-"""Characters. Cinder and Glance store 255 for a name, a type or a zone."""
+"""Cinder and Glance store 255 characters for a name, a type or a zone."""
 
 VALUE_LIMIT = 65_535
-"""Characters of a metadata value: volume_glance_metadata.value and image_properties.value are TEXT."""
+"""For a metadata value: volume_glance_metadata.value and image_properties.value are TEXT columns."""
 
 ENTRIES_LIMIT = 1024
-"""Metadata entries. The default limit of both services is 128."""
+"""For a list or a mapping. By default, Cinder and Glance allow 128 metadata entries."""
 
 
 class Body:
@@ -493,11 +492,11 @@ class Body:
         return Body(self._content.get(key), self._call)
 
     def names(self) -> list[str]:
-        """The keys whose values are not empty."""
+        """Return the keys whose values are not empty."""
         return [key for key, value in self._content.items() if value]
 
     def objects(self, key: str) -> list[Body]:
-        """Empty for null and for a missing key."""
+        """Return the list of objects under `key`; empty for null and for a missing key."""
         value = self._content.get(key) or []
         if not isinstance(value, list) or len(value) > ENTRIES_LIMIT:
             raise unexpected(self._call, f"`{key}` is not a list of at most {ENTRIES_LIMIT} entries")
@@ -513,7 +512,7 @@ class Body:
         return self.id(key) if self._content.get(key) else None
 
     def text(self, key: str, limit: int = NAME_LIMIT) -> str:
-        """Empty for null and for a missing key."""
+        """Return the string under `key`; empty for null and for a missing key."""
         return self._checked(key, self._content.get(key), limit)
 
     def needed_text(self, key: str) -> str:
@@ -537,16 +536,16 @@ class Body:
         return value
 
     def left(self, limit: str, used: str) -> int | None:
-        """What is left of a limit. None if it is unlimited (-1), or if a value is missing. A usage that has drifted below
-        zero counts as none."""
+        """Return the free quota, given the keys of its limit and its usage; None if it is unlimited (-1) or a value is
+        missing. A usage that has drifted below zero counts as zero."""
         if self._content.get(limit) == -1:
             return None
         usage = self._content.get(used)
-        most, now = self.number(limit), 0 if type(usage) is int and usage < 0 else self.number(used)
-        return None if most is None or now is None else max(0, most - now)
+        maximum, in_use = self.number(limit), 0 if type(usage) is int and usage < 0 else self.number(used)
+        return None if maximum is None or in_use is None else max(0, maximum - in_use)
 
     def flag(self, key: str) -> bool:
-        """Cinder sends `encrypted` as a boolean and `bootable` as the text "true" or "false"."""
+        """Return a boolean. Cinder sends `encrypted` as one, but `bootable` as the text "true" or "false"."""
         value = self._content.get(key)
         if value is None or isinstance(value, bool):
             return bool(value)
@@ -555,7 +554,7 @@ class Body:
         raise unexpected(self._call, f"`{key}` is neither true nor false")
 
     def time(self, key: str) -> datetime | None:
-        """Cinder sends UTC without a time zone, Glance with a Z."""
+        """Return the time under `key` in UTC, if any. Cinder sends UTC without a time zone, Glance with a Z."""
         text = self.text(key)
         if not text:
             return None
@@ -566,7 +565,7 @@ class Body:
         return moment.replace(tzinfo=UTC) if moment.tzinfo is None else moment.astimezone(UTC)
 
     def texts(self, key: str) -> dict[str, str]:
-        """A mapping of strings. Null becomes an empty string."""
+        """Return the mapping of strings under `key`. A null value in it becomes an empty string."""
         value = self._content.get(key)
         if value is None:
             return {}
@@ -591,6 +590,6 @@ Born = TypeVar("Born", VolumeFacts, SnapshotFacts, ImageFacts)
 
 
 def oldest_first(things: list[Born]) -> list[Born]:
-    """Sorted by creation time, then by id. Resources without a creation time come last."""
+    """Sort by creation time, then by id. Resources without a creation time come last."""
     latest = datetime.max.replace(tzinfo=UTC)
-    return sorted(things, key=lambda thing: (thing.created_at or latest, thing.id))
+    return sorted(things, key=lambda each: (each.created_at or latest, each.id))

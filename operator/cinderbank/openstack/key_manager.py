@@ -1,8 +1,5 @@
-"""The client for Barbican, the OpenStack key manager: ports.KeyManager over its API v1.
-
-The service is optional, so it is called only when needed. Barbican's error messages may quote the request, which can
-contain a secret. They are never repeated.
-"""
+"""The client for Barbican, the OpenStack key manager: ports.KeyManager over its API v1. The service is optional, so it
+is called only when needed. Its error messages are never repeated, because they may quote a request with a secret."""
 
 from __future__ import annotations
 
@@ -46,8 +43,8 @@ class OpenStackKeyManager:
             raise _gone(call)
         path = self._url(f"/secrets/{secret_id}", call)
         with _key_manager_errors(call):
-            about = Body(read(self._proxy, path, call), call)
-            kind = about.text("secret_type")
+            metadata = Body(read(self._proxy, path, call), call)
+            kind = metadata.text("secret_type")
             if kind not in READABLE_TYPES:
                 raise Unsupported(
                     f"{call}: it has the type {kind[:60]!r}, so it is not the key of a volume",
@@ -56,12 +53,12 @@ class OpenStackKeyManager:
             payload = read_bytes(self._proxy, f"{path}/payload", call, limit=MAX_PAYLOAD_BYTES)
         if not payload:
             raise unexpected(call, "its payload is empty")
-        algorithm, bits = about.text("algorithm"), about.number("bit_length")
+        algorithm, bits = metadata.text("algorithm"), metadata.number("bit_length")
         return Secret(payload, kind, algorithm, bits or 0)
 
     def marked_secrets(self, mark: str) -> Sequence[str]:
-        """The mark is the secret's field `mode`, which Barbican stores and does not use. castellan, with which Cinder
-        copies a key, ignores it (measured, castellan 5.8: it copies name, algorithm and bit length)."""
+        """Return the ids of the secrets whose field `mode` is `mark`. Barbican stores that field and does not use it.
+        castellan 5.8, with which Cinder copies a key, copies only name, algorithm and bit length."""
         call = Call("list", f"secrets marked {mark}")
         params = {"mode": mark, "limit": f"{MARKED_LIMIT}", "sort": "created:asc"}
         with _key_manager_errors(call):
@@ -73,7 +70,7 @@ class OpenStackKeyManager:
         return [_secret_id(body, call) for body in bodies if body.text("mode") == mark]
 
     def create_secret(self, mark: str, secret: Secret) -> str:
-        """The secret has no name, like Cinder's own keys, because Cinder's copy of it would keep the name."""
+        """Store the secret and return its id. Like Cinder's keys it has no name, as Cinder's copy would keep one."""
         call = Call("create", "the secret of a volume's key", makes=True, bad_request=InvalidSpec)
         json = {
             "secret_type": secret.secret_type,
@@ -87,8 +84,8 @@ class OpenStackKeyManager:
         json = {key: value for key, value in json.items() if value is not None}
         url = self._url("/secrets", call)
         with _key_manager_errors(call):
-            answer = write(self._proxy, "POST", url, call, expected=(201,), json=json, quotes_us=True)
-        return made(answer, call, lambda body: _secret_id(Body(body, call), call))
+            response = write(self._proxy, "POST", url, call, expected=(201,), json=json, quotes_us=True)
+        return made(response, call, lambda body: _secret_id(Body(body, call), call))
 
     def delete_secret(self, secret_id: str) -> None:
         call = Call("delete", f"secret {secret_id}")
@@ -98,7 +95,7 @@ class OpenStackKeyManager:
             write(self._proxy, "DELETE", self._url(f"/secrets/{secret_id}", call), call, expected=(204,))
 
     def _url(self, path: str, call: Call) -> str:
-        """The catalogue's URL of Barbican may or may not end in the version."""
+        """Return the URL of `path`. Barbican's URL in the service catalog may or may not end in the version."""
         root = endpoint(self._proxy, call)
         if root is None:
             raise InvalidSpec(
@@ -110,7 +107,7 @@ class OpenStackKeyManager:
 
 
 def _secret_id(body: Body, call: Call) -> str:
-    """`secret_ref` is a URL that ends in the id. It is never requested."""
+    """Return the id at the end of the URL `secret_ref`, which itself is never requested."""
     secret_id = body.needed_text("secret_ref").rstrip("/").rsplit("/", 1)[-1]
     if not is_uuid(secret_id):
         raise unexpected(call, "`secret_ref` does not end in a UUID")
@@ -119,7 +116,7 @@ def _secret_id(body: Body, call: Call) -> str:
 
 @contextmanager
 def _key_manager_errors(call: Call) -> Iterator[None]:
-    """Errors with reasons of their own, because they are about rights and objects that only the key manager has."""
+    """Give Forbidden and SourceGone their own reasons, as the key manager has its own permissions and objects."""
     try:
         yield
     except Forbidden as error:

@@ -15,25 +15,25 @@ from cinderbank.openstack.http import Body, Call, is_uuid, mapped, optional_serv
 
 
 def newest_microversions(connection: Connection) -> dict[str, tuple[int, ...]]:
-    """Those of Cinder and Nova, as far as the cloud has these services and they say it."""
-    found = {}
+    """Return the newest microversions of Cinder and Nova, if the cloud has these services and they report them."""
+    versions = {}
     for name, proxy in (("Cinder", connection.block_storage), ("Nova", optional_service(connection, "compute"))):
         with suppress(CinderbankError), mapped(Call("read", f"the versions of {name}")):
             data = proxy.get_endpoint_data()
             if data is not None and data.max_microversion:
-                found[name] = tuple(map(int, data.max_microversion))
-    return found
+                versions[name] = tuple(map(int, data.max_microversion))
+    return versions
 
 
 def roles(connection: Connection) -> list[str]:
-    """The roles of these credentials in their project, sorted. Empty if Keystone does not say."""
+    """Return the sorted roles of these credentials in their project; empty if Keystone does not report them."""
     with suppress(KeyError, TypeError):
         return sorted(tidy(each) for each in _access(connection).role_names or ())
     return []
 
 
 def token_lifetime(connection: Connection) -> timedelta | None:
-    """How long a new token is valid; None if Keystone does not say."""
+    """Return how long a new token is valid, or None if Keystone does not report it."""
     access = _access(connection)
     with suppress(KeyError, TypeError, ValueError):
         return timedelta(seconds=(access.expires - access.issued).total_seconds())
@@ -47,21 +47,21 @@ def _access(connection: Connection) -> Any:
 
 
 def disk_formats(connection: Connection) -> list[Any] | None:
-    """The formats that Glance accepts; None if it does not say."""
+    """Return the formats that Glance accepts, or None if it does not report them."""
     call = Call("read", "the schema of images")
     found = _shown(connection.image, "/schemas/image", call, "properties", "disk_format", "enum")
     return found if isinstance(found, list) else None
 
 
 def image_mib_left(connection: Connection) -> int | None:
-    """What is left of the project's quota in Glance; None if it is unlimited or unknown."""
+    """Return the project's free quota in Glance, or None if it is unlimited or unknown."""
     call = Call("read", "the image quota of this project")
     found = _shown(connection.image, "/info/usage", call, "usage", "image_size_total")
     return Body(found or {}, call).left("limit", "usage")
 
 
 def encrypted_types(connection: Connection, types: Sequence[VolumeTypeFacts]) -> list[str]:
-    """The names of those types that are known to encrypt. By default Cinder tells only administrators."""
+    """Return the names of the types that are known to encrypt. By default only administrators can see this."""
     call = Call("read", "the encryption of a volume type")
     return [
         each.name
@@ -71,7 +71,7 @@ def encrypted_types(connection: Connection, types: Sequence[VolumeTypeFacts]) ->
 
 
 def _shown(proxy: Any, path: str, call: Call, *keys: str) -> object:
-    """The value below these keys in the answer. None if it is missing, or the request is not offered or not allowed."""
+    """GET the value under these nested keys. Return None if it is missing, or the request fails permanently."""
     try:
         found: Any = read(proxy, path, call)
     except Permanent:

@@ -1,7 +1,4 @@
-"""The client for Nova, the OpenStack compute service: ports.Nova over its API v2.1.
-
-The service is optional, so it is called only when needed.
-"""
+"""The client for Nova (compute): ports.Nova over its API v2.1. Nova is optional, so it is called only when needed."""
 
 from __future__ import annotations
 
@@ -24,7 +21,7 @@ log = logging.getLogger(__name__)
 ATTACHED = "os-extended-volumes:volumes_attached"
 
 MICROVERSION = "2.47"
-"""The first in which a server shows the name and the size of its flavor."""
+"""The first version in which a server shows the name and the size of its flavor."""
 
 
 class OpenStackNova:
@@ -40,10 +37,10 @@ class OpenStackNova:
             return None
         call = Call("read", f"server {server_id}")
         try:
-            answer = read(self._proxy, self._url(f"/servers/{server_id}", call), call)
+            response = read(self._proxy, self._url(f"/servers/{server_id}", call), call)
         except SourceGone:
             return None
-        return _facts(Body(answer, call).inner("server"))
+        return _facts(Body(response, call).inner("server"))
 
     def servers(self) -> Sequence[ServerFacts]:
         call = Call("list", "the servers of the project")
@@ -55,40 +52,40 @@ class OpenStackNova:
         return None if server is None else self.describe(server, set_id).attachment_of(volume_id)
 
     def describe(self, server: ServerFacts, set_id: str) -> Server:
-        """How the server is now. If Nova does not say, only its id, name and volumes: that must not stop a backup.
-        Our temporary volumes, which a node of the cluster has, are excluded.
-        Raises InvalidSpec if it has more than MOST_VOLUMES."""
+        """Return the server's current description, without the temporary volumes that we attach to a cluster node. If
+        Nova fails, return only its id, name and volumes, because that must not stop a backup. Raises InvalidSpec if the
+        server has too many volumes."""
         if len(server.volume_ids) > MOST_VOLUMES:
             raise InvalidSpec(
                 f"server {server.id} has more than {MOST_VOLUMES} volumes; select them as volumes instead"
             )
         try:
-            found, knows_root = self._described(server, set_id)
+            details, knows_root = self._described(server, set_id)
         except (CinderbankError, ValueError) as error:
             log.warning("%s; its volumes are backed up without its flavor, networks and devices", error)
             volumes = tuple(AttachedVolume(volume_id=each) for each in server.volume_ids)
-            found, knows_root = Server(id=server.id, name=server.name, set_id=set_id, volumes=volumes), False
+            details, knows_root = Server(id=server.id, name=server.name, set_id=set_id, volumes=volumes), False
         in_cinder = []
         with suppress(CinderbankError):  # in doubt a volume is backed up
-            for each in found.volumes:
+            for each in details.volumes:
                 if volume := self._cinder.find_volume(VolumeId(each.volume_id)):
                     in_cinder.append(volume)
         if not knows_root:
-            found = found.with_boot_volume({each.id for each in in_cinder if not each.bootable})
-        return found.excluding({each.id for each in in_cinder if is_temporary(each)})
+            details = details.with_boot_volume({each.id for each in in_cinder if not each.bootable})
+        return details.excluding({each.id for each in in_cinder if is_temporary(each)})
 
-    def _described(self, known: ServerFacts, set_id: str) -> tuple[Server, bool]:
-        """Also returns whether Nova has named the root device."""
-        call = Call("describe", f"server {known.id}")
+    def _described(self, facts: ServerFacts, set_id: str) -> tuple[Server, bool]:
+        """Return the server's full description, and whether Nova reported the root device."""
+        call = Call("describe", f"server {facts.id}")
 
         def get(path: str) -> Body:
-            url = self._url(f"/servers/{known.id}{path}", call)
+            url = self._url(f"/servers/{facts.id}{path}", call)
             return Body(read(self._proxy, url, call, microversion=MICROVERSION), call)
 
         server = get("").inner("server")
         attachments = get("/os-volume_attachments").objects("volumeAttachments")
         port_ids = {}
-        with suppress(CinderbankError):  # Nova asks Neutron for these
+        with suppress(CinderbankError):  # Nova requests these from Neutron
             port_ids = {
                 it.text("mac_addr"): it.id("port_id") for it in get("/os-interface").objects("interfaceAttachments")
             }
@@ -96,8 +93,8 @@ class OpenStackNova:
         root = server.text("OS-EXT-SRV-ATTR:root_device_name")
         has_image = "image" in server.names() and not (root and any(it.text("device") == root for it in attachments))
         groups = sorted({each.text("name") for each in server.objects("security_groups")})
-        found = Server(
-            id=known.id,
+        details = Server(
+            id=facts.id,
             name=server.text("name"),
             set_id=set_id,
             volumes=_volumes(attachments, root, has_image=has_image),
@@ -107,15 +104,15 @@ class OpenStackNova:
                 ram_mib=flavor.needed_number("ram"),
             ),
             image=self._image_name(server.inner("image").id()) if has_image else None,
-            availability_zone=known.availability_zone or None,
+            availability_zone=facts.availability_zone or None,
             key_name=server.text("key_name") or None,
             security_groups=tuple(groups[:MOST_NAMES]),
             ports=_ports(server.inner("addresses"), port_ids),
         )
-        return found, bool(root)
+        return details, bool(root)
 
     def _image_name(self, image_id: str) -> str:
-        """The name, which another site may know too. The id if the image has none or is gone."""
+        """Return the image's name, which another site may know too, or its id if it has none or cannot be read."""
         call = Call("read", f"image {image_id}")
         with suppress(CinderbankError):
             return Body(read(self._glance, f"/images/{image_id}", call), call).text("name") or image_id
@@ -133,7 +130,8 @@ class OpenStackNova:
 
 
 def _volumes(attachments: list[Body], root_device: str, *, has_image: bool) -> tuple[AttachedVolume, ...]:
-    """Nova shows no boot index, and the root device only to administrators. Without it the root is the first disk."""
+    """Return the volumes, root disk first. Nova shows no boot index, and the root device only to administrators.
+    Without `root_device`, the first disk counts as the root."""
 
     def position(attachment: Body) -> tuple[bool, bool, int, str]:
         device = attachment.text("device")
@@ -147,14 +145,14 @@ def _volumes(attachments: list[Body], root_device: str, *, has_image: bool) -> t
 
 
 def _ports(addresses: Body, ids_by_mac: dict[str, str]) -> tuple[Port, ...]:
-    """Nova lists IP addresses by network. Those with the same MAC address belong to one port."""
+    """Group the IP addresses, which Nova lists by network, into one port for each MAC address."""
     ports: dict[tuple[str, str], list[str]] = {}
     for network in addresses.names():
         for each in addresses.objects(network):
             ports.setdefault((network, each.text("OS-EXT-IPS-MAC:mac_addr")), []).append(each.text("addr"))
     return tuple(
-        Port(id=ids_by_mac.get(mac), network=network, mac_address=mac, addresses=tuple(found[:MOST_NAMES]))
-        for (network, mac), found in list(ports.items())[:MOST_PORTS]
+        Port(id=ids_by_mac.get(mac), network=network, mac_address=mac, addresses=tuple(ips[:MOST_NAMES]))
+        for (network, mac), ips in list(ports.items())[:MOST_PORTS]
     )
 
 

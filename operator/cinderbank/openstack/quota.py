@@ -1,4 +1,4 @@
-"""Reads what a project has left of every quota that Cinder applies to volumes and snapshots."""
+"""Reads a project's free quota for volumes and snapshots from Cinder."""
 
 from __future__ import annotations
 
@@ -25,11 +25,11 @@ class QuotaReader:
         self._connection = connection
         self._volume_types = volume_types
         self._snapshots_take_gib: bool | None = None
-        """Kept, because it shows only while the project has a snapshot."""
+        """Cached, because it can be inferred only while the project has a snapshot."""
 
     def left(self) -> QuotaLeft | None:
-        """From os-quota-sets, or else from /limits, which lacks the quotas of volume types. None if the cloud shows
-        neither."""
+        """Return the free quota from os-quota-sets, or else from /limits, which lacks the quotas of volume types.
+        Return None if the cloud shows neither."""
         call = Call("read", "the quota of this project")
         try:
             return self._of_quota_set(call)
@@ -44,31 +44,31 @@ class QuotaReader:
         with mapped(call):
             path = f"/os-quota-sets/{quote(str(self._connection.session.get_project_id()), safe='')}"
         content = read(self._connection.block_storage, path, call, params={"usage": "true"})
-        Body(content, call).inner("quota_set").inner("gigabytes")  # raises if the answer has no usage
+        Body(content, call).inner("quota_set").inner("gigabytes")  # raises if the response has no usage
         rows = {name: row for name, row in content["quota_set"].items() if isinstance(row, dict)}
-        left = {name: _left(row.get("limit"), row.get("in_use"), row.get("reserved", 0)) for name, row in rows.items()}
-        of_types = {name: count for name, count in left.items() if name.startswith(OF_A_TYPE) and count is not None}
+        free = {name: _left(row.get("limit"), row.get("in_use"), row.get("reserved", 0)) for name, row in rows.items()}
+        of_types = {name: count for name, count in free.items() if name.startswith(OF_A_TYPE) and count is not None}
         with suppress(CinderbankError):
             self._compare_with_volumes({name: row.get("in_use") for name, row in rows.items()}, call)
-        found = QuotaLeft(
-            volumes=left.get("volumes"),
-            gib=left.get("gigabytes"),
-            snapshots=left.get("snapshots"),
-            per_volume_gib=left.get("per_volume_gigabytes"),
+        quota = QuotaLeft(
+            volumes=free.get("volumes"),
+            gib=free.get("gigabytes"),
+            snapshots=free.get("snapshots"),
+            per_volume_gib=free.get("per_volume_gigabytes"),
             of_types=of_types,
             snapshots_take_gib=self._snapshots_take_gib,
         )
-        return replace(found, type_names=self._type_names(call)) if of_types else found
+        return replace(quota, type_names=self._type_names(call)) if of_types else quota
 
     def _compare_with_volumes(self, in_use: Mapping[str, Any], call: Call) -> None:
-        """Cinder does not show its option no_snapshot_gb_quota. It is set if the volumes explain all GiB in use."""
+        """Infer Cinder's hidden option no_snapshot_gb_quota: it is set if the volumes account for all GiB in use."""
         snapshots, gib = in_use.get("snapshots"), in_use.get("gigabytes")
         if not isinstance(snapshots, int) or not isinstance(gib, int) or snapshots <= 0:
             return
         content = read(self._connection.block_storage, "/volumes/summary", call, microversion=SUMMARY_MICROVERSION)
         summary = Body(content, call).inner("volume-summary")
         unexplained_gib = gib - summary.needed_number("total_size")
-        # Otherwise a volume came or went between the two requests, or Cinder's count has drifted.
+        # Otherwise a volume was created or deleted between the two requests, or Cinder's count has drifted.
         if summary.number("total_count") == in_use.get("volumes") and unexplained_gib >= 0:
             self._snapshots_take_gib = unexplained_gib > 0
 
@@ -82,7 +82,7 @@ class QuotaReader:
 
 
 def read_limits(content: Any, call: Call) -> QuotaLeft:
-    """An answer of GET /v3/{project}/limits."""
+    """Parse the response to GET /v3/{project}/limits."""
     Body(content, call).inner("limits").inner("absolute")  # raises if it is missing
     value = content["limits"]["absolute"].get
     return QuotaLeft(
@@ -94,8 +94,8 @@ def read_limits(content: Any, call: Call) -> QuotaLeft:
 
 
 def _left(limit: Any, *used: Any) -> int | None:
-    """None if unlimited or unknown. A usage that has drifted below zero counts as none: Cinder counts again at the next
-    create."""
+    """Return `limit` minus the usage, or None if it is unlimited or unknown. A usage that has drifted below zero counts
+    as zero, because Cinder recounts at the next create."""
     if any(type(each) is not int for each in (limit, *used)) or not 0 <= limit < 1 << 63:
         return None
     return max(0, int(limit - sum(max(0, each) for each in used)))

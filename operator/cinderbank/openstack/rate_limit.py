@@ -26,7 +26,7 @@ RECOVERY_SECONDS = 60.0
 """How long the rate takes to rise from zero to the allowed one."""
 
 LONGEST_PAUSE_SECONDS = 60.0
-"""Retry-After counts up to this time, as a proxy may send anything. Then one request finds out."""
+"""Caps Retry-After, because a proxy may send any value. After this time a request is tried again."""
 
 MOST_PACES = 10_000
 
@@ -47,7 +47,7 @@ class _Pace:
         """The share of the allowed rate, and when it fell to that."""
 
     def take(self, now: float, per_second: float) -> float:
-        """Count a request. Returns the seconds until it may be sent."""
+        """Reserve a time for one request, and return the seconds until it may be sent."""
         interval = 1 / (per_second * self._share(now))
         at = max(self._next_at, now - max(0.0, BURST_SECONDS - interval))
         self._next_at = at + interval
@@ -68,9 +68,9 @@ class _Pace:
 class RateLimiter:
     """Limits the requests to each endpoint (host and port), whichever Secrets they come from. Thread-safe.
 
-    A cloud limits either the requests of a project or those of our address, and does not say which. So a refusal slows
-    down the namespace that it concerns, and all others only if a second namespace is refused, too. Otherwise a team
-    that uses up the limit of its own project would slow down everybody.
+    A cloud limits either the requests of a project or those of our address, and does not report which. So a refusal
+    slows down the namespace that it concerns, and all others only if a second namespace is refused, too. Otherwise a
+    team that uses up the limit of its own project would slow down everybody.
     """
 
     def __init__(
@@ -87,31 +87,31 @@ class RateLimiter:
         self.count = count
 
     def send(self, namespace: str, url: str, send: Callable[[], requests.Response]) -> requests.Response:
-        """Call `send` when it is its turn. Raises Unavailable, without a request, while the cloud wants none."""
+        """Call `send` once the rate allows it. Raises Unavailable, without a request, during a Retry-After pause."""
         endpoint = urlsplit(url).netloc.lower()
-        ours, shared = (self._paces.get((endpoint, who), _Pace) for who in (namespace, ""))
-        with ours.lock:  # only one request of each namespace waits for the shared pace, so namespaces take turns
-            left_seconds = ours.paused_until - self._monotonic()
-            if left_seconds > 0:
+        own, shared = (self._paces.get((endpoint, scope), _Pace) for scope in (namespace, ""))
+        with own.lock:  # for fairness, only one request of each namespace waits for the shared throttle
+            pause_seconds = own.paused_until - self._monotonic()
+            if pause_seconds > 0:
                 self.count("held_back")
                 raise Unavailable(
-                    f"{endpoint} limits the number of requests; the next one is sent in {left_seconds:.0f} s",
-                    retry_after_seconds=left_seconds,
+                    f"{endpoint} limits the number of requests; the next one is sent in {pause_seconds:.0f} s",
+                    retry_after_seconds=pause_seconds,
                 )
-            self._sleep(ours.take(self._monotonic(), self._per_second))
+            self._sleep(own.take(self._monotonic(), self._per_second))
             with shared.lock:
                 self._sleep(shared.take(self._monotonic(), self._per_second))
         response = send()
-        asked_seconds = retry_after_seconds(response) or 0.0
-        if response.ok or (response.status_code not in (429, 503) and not asked_seconds):
+        retry_seconds = retry_after_seconds(response) or 0.0
+        if response.ok or (response.status_code not in (429, 503) and not retry_seconds):
             self.count("answered")
             return response
         self.count("refused")
         now = self._monotonic()
-        ours.slow_down(now)
-        ours.paused_until = now + min(asked_seconds, LONGEST_PAUSE_SECONDS)
-        other, refused_at = shared.refused
-        if other != namespace and now - refused_at < RECOVERY_SECONDS:
+        own.slow_down(now)
+        own.paused_until = now + min(retry_seconds, LONGEST_PAUSE_SECONDS)
+        last_namespace, refused_at = shared.refused
+        if last_namespace != namespace and now - refused_at < RECOVERY_SECONDS:
             shared.slow_down(now)
         shared.refused = namespace, now
         return response
@@ -128,10 +128,10 @@ class _Round(Generic[T]):
 
 
 class SharedList(Generic[T]):
-    """One list request for all threads that wait for one at the same time. Thread-safe.
+    """Shares one list request among all threads that need one at the same time. Thread-safe.
 
-    The request is always sent after the question, so its answer is as new as that to a request of one's own. But only
-    what is in it counts. A caller that finds nothing asks again, because absence must be proven.
+    The request is sent after each caller has arrived, so its response is as fresh as that to a separate request. A
+    caller that finds nothing in it sends its own request, because absence must be proven.
     """
 
     def __init__(self, count: Callable[[str], None] = lambda outcome: None) -> None:
@@ -141,28 +141,28 @@ class SharedList(Generic[T]):
         self._next: _Round[T] | None = None
 
     def get(self, wanted: str, read: Callable[[Sequence[str]], Sequence[tuple[str, T]]]) -> list[T]:
-        """The resources with the tag `wanted`. `read` gets the tags that are wanted, and returns resources with their
-        tags, also others. Raises what it raises for this tag alone."""
+        """Return the resources with the tag `wanted`. `read` takes the tags of all waiting callers, and returns pairs
+        of tag and resource, possibly with other tags. Its errors are raised only from a request for this tag alone."""
         with self._lock:
             is_first = self._next is None
-            ours = self._next = self._next or _Round()
-            ours.wanted.append(wanted)
+            batch = self._next = self._next or _Round()
+            batch.wanted.append(wanted)
         if is_first:
-            is_our_turn = self._turn.acquire(timeout=PATIENCE_SECONDS)
+            has_request_lock = self._turn.acquire(timeout=PATIENCE_SECONDS)
             with self._lock:
-                self._next = None  # later callers need a newer answer
+                self._next = None  # later callers need a newer response
             try:
-                ours.found = read(ours.wanted)
+                batch.found = read(batch.wanted)
             except CinderbankError:
-                if len(ours.wanted) == 1:
+                if len(batch.wanted) == 1:
                     raise
             finally:
-                ours.is_over.set()
-                if is_our_turn:
+                batch.is_over.set()
+                if has_request_lock:
                     self._turn.release()
-        ours.is_over.wait(2 * PATIENCE_SECONDS)
-        found = [each for tag, each in ours.found if tag == wanted]
-        if len(ours.wanted) == 1:
+        batch.is_over.wait(2 * PATIENCE_SECONDS)
+        found = [each for tag, each in batch.found if tag == wanted]
+        if len(batch.wanted) == 1:
             return found
         if not found:
             return [each for tag, each in read([wanted]) if tag == wanted]

@@ -26,7 +26,7 @@ from cinderbank.openstack.http import (
 )
 
 MICROVERSION = "2.60"
-"""The first that accepts multi-attach volumes."""
+"""The first version that accepts multi-attach volumes."""
 
 OWNER_FIELDS = {"network": "project_id", "image": "owner"}
 """By service: the field and filter that names the project of a resource."""
@@ -34,7 +34,7 @@ OWNER_FIELDS = {"network": "project_id", "image": "owner"}
 
 @dataclass(frozen=True, slots=True)
 class NewServer:
-    """A server to create. Its parts have names, because their ids differ between sites."""
+    """A server to create. It refers to its flavor, image and networks by name, because ids differ between sites."""
 
     name: str
     flavor: str
@@ -45,7 +45,7 @@ class NewServer:
     key_name: str
 
     def command(self, volume_ids: Sequence[str]) -> str:
-        """The command line for a shell. No name can become an option or another command."""
+        """Return the shell command that creates the server. No name can become an option or another command."""
         data = volume_ids if self.image else volume_ids[1:]
         options = [
             f"--flavor={self.flavor}",
@@ -61,7 +61,7 @@ class NewServer:
 
 
 class ServerCreator:
-    """Errors are as in ports.Cinder."""
+    """Creates servers through Nova. It raises the same errors as `ports.Cinder`."""
 
     def __init__(self, connection: Connection) -> None:
         self._services = {name: optional_service(connection, name) for name in ("compute", "image", "network")}
@@ -69,7 +69,7 @@ class ServerCreator:
         self._session = connection.session
 
     def resolve(self, server: NewServer) -> dict[str, Any]:
-        """Returns the request for Nova, without volumes. Raises InvalidSpec for a part that this cloud does not have."""
+        """Return the request for Nova, without volumes. Raises InvalidSpec for a name that this cloud lacks."""
         networks = [{"uuid": self._id("network", "network", "/v2.0", each)} for each in server.networks]
         groups = [{"name": self._id("security-group", "network", "/v2.0", each)} for each in server.security_groups]
         request = {
@@ -83,7 +83,7 @@ class ServerCreator:
         return {key: value for key, value in request.items() if value}
 
     def create(self, server: NewServer, volume_ids: Sequence[str]) -> str:
-        """Returns the id at once. Not idempotent. The volumes stay when the server is deleted."""
+        """Create the server and return its id without waiting. Not idempotent. The volumes outlive the server."""
         call = Call("create", f"server {server.name!r}", makes=True, bad_request=InvalidSpec)
         disks: list[dict[str, Any]] = [
             {"uuid": each, "source_type": "volume", "destination_type": "volume", "boot_index": -1}
@@ -94,11 +94,11 @@ class ServerCreator:
             disks.insert(0, {"uuid": request["imageRef"], "source_type": "image", "destination_type": "local"})
         disks[0]["boot_index"] = 0
         body = {"server": request | {"block_device_mapping_v2": disks}}
-        answer = write(self._nova, "POST", f"{self._root('compute', call)}/servers", call, body, MICROVERSION)
-        return made(answer, call, lambda found: Body(found, call).inner("server").id())
+        response = write(self._nova, "POST", f"{self._root('compute', call)}/servers", call, body, MICROVERSION)
+        return made(response, call, lambda found: Body(found, call).inner("server").id())
 
     def status(self, server_id: str) -> str:
-        """The status, followed by Nova's reason if it has one."""
+        """Return the server's status, followed by Nova's fault message if it has one."""
         call = Call("read", f"server {server_id}")
         server = Body(read(self._nova, f"{self._root('compute', call)}/servers/{server_id}", call), call).inner(
             "server"
@@ -107,20 +107,21 @@ class ServerCreator:
         return tidy(server.needed_text("status") + fault)
 
     def _id(self, kind: str, service: str, version: str, name: str) -> str:
-        """The project's own comes first: an administrator sees those of all, and each has a security group `default`."""
+        """Return the id of the only resource with this name or id. The project's own are preferred, because an
+        administrator sees those of all projects, and each has a security group `default`."""
         call = Call("find", f"{kind} {name!r}")
         url = f"{self._root(service, call).removesuffix(version)}{version}/{kind}s"
         # The id of a flavor may be any text.
         params = {} if kind == "flavor" else {"id" if is_uuid(name) else "name": name}
 
-        def ids(of: dict[str, str]) -> list[str]:
-            listed = pages(self._services[service], url, call, key=f"{kind.replace('-', '_')}s", params=params | of)
-            fitting = (it for it in listed if name in (it.get("id"), it.get("name")) and of.items() <= it.items())
-            return [Body(each, call).needed_text("id") for each in fitting]
+        def list_ids(scope: dict[str, str]) -> list[str]:
+            listed = pages(self._services[service], url, call, key=f"{kind.replace('-', '_')}s", params=params | scope)
+            matches = (it for it in listed if name in (it.get("id"), it.get("name")) and scope.items() <= it.items())
+            return [Body(each, call).needed_text("id") for each in matches]
 
         with mapped(call):
             project = self._session.get_project_id() or ""
-        found = (ids({OWNER_FIELDS[service]: project}) if service in OWNER_FIELDS else []) or ids({})
+        found = (list_ids({OWNER_FIELDS[service]: project}) if service in OWNER_FIELDS else []) or list_ids({})
         if len(found) != 1:
             amount = "more than one" if found else "no"
             raise InvalidSpec(f"this project has {amount} {kind} {name!r}; choose one with --{kind}")

@@ -76,11 +76,11 @@ def _http_url(url: str) -> str:
         parts = urlsplit(url)
         # After a `?` or `#`, the path that is appended would not be part of the path.
         plain = not (parts.username or {"?", "#"} & set(url))
-        good = parts.scheme in ("http", "https") and bool(parts.hostname) and plain
+        is_valid = parts.scheme in ("http", "https") and bool(parts.hostname) and plain
         _ = parts.port
     except ValueError:
-        good = False
-    if not good or not url.isprintable():
+        is_valid = False
+    if not is_valid or not url.isprintable():
         raise ValueError("is not a URL https://host[:port][/path] without user and query")
     return url
 
@@ -128,7 +128,7 @@ class Cloud(BaseModel):
 
 
 def parse_cloud(content: bytes, cloud_name: str) -> Cloud:
-    """The entry with this name in a clouds.yaml. Raises InvalidSpec, which names the key, its value and what to do."""
+    """Return the entry with this name in a clouds.yaml. Raises InvalidSpec, which names the key and what to do."""
     clouds = load_clouds(content).get("clouds")
     if not isinstance(clouds, dict) or not clouds:
         raise InvalidSpec("clouds.yaml has no entry under `clouds`")
@@ -143,14 +143,14 @@ def parse_cloud(content: bytes, cloud_name: str) -> Cloud:
 
 
 def load_clouds(content: bytes) -> dict[str, Any]:
-    """A whole clouds.yaml, with every value as text. Raises InvalidSpec."""
+    """Parse a clouds.yaml, keeping every value as text. Raises InvalidSpec."""
     if len(content) > FILE_LIMIT_BYTES:
         raise InvalidSpec(f"clouds.yaml is longer than {FILE_LIMIT_BYTES} bytes")
     return clouds_of_text(text_of(content, "clouds.yaml is not YAML"), "clouds.yaml", ignores_tags=True)
 
 
 def clouds_of_text(text: str, where: str, *, ignores_tags: bool = False) -> dict[str, Any]:
-    """Like `load_clouds`, for the text of the file that `where` names."""
+    """Parse like `load_clouds`, but from text. `where` names the file in errors."""
     if text.lstrip().startswith(("#!", "export ", "unset ")) and "OS_AUTH_URL=" in text:
         raise InvalidSpec(f"{where}: this is an openrc, not a clouds.yaml; `source` it, and name no file")
     if re.search(r"(?m)^\[Global\]", text):
@@ -164,13 +164,13 @@ def clouds_of_text(text: str, where: str, *, ignores_tags: bool = False) -> dict
 
 
 def known_in(keys: Iterable[str], known: Iterable[str]) -> list[str]:
-    """Returns the keys that are known, or misspell a known one. Any other key may be a misplaced secret."""
+    """Return the keys that are known, or misspell a known one. Any other key may be a misplaced secret."""
     names = list(known)
     return sorted(key for key in keys if len(key) < 40 and get_close_matches(key, names, 1, 0.85))
 
 
 def _found_in(auth: Mapping[str, object]) -> str:
-    """For the end of a message about a missing key."""
+    """Return the end of a message about a missing key, which lists the recognized keys that `auth` has."""
     names = known_in(islice(auth, 50), auth_keys())
     return f"; found: {', '.join(f'auth.{name}' + ' (empty)' * (not auth[name]) for name in names)}" if names else ""
 
@@ -191,9 +191,9 @@ def _cloud(name: str, entry: Mapping[str, object], where: str) -> Cloud:
         if key in entry:
             raise InvalidSpec(f"{where}: `{key}` names a file; client certificates are not supported")
     overrides = {service: entry[key] for key, service in OVERRIDES.items() if key in entry}
-    ours = {"name": name, "auth": auth, "auth_url": auth["auth_url"], "endpoint_overrides": overrides}
+    derived = {"name": name, "auth": auth, "auth_url": auth["auth_url"], "endpoint_overrides": overrides}
     try:
-        return Cloud.model_validate(entry | {"auth_type": entry["auth_type"] or _implied_auth_type(auth)} | ours)
+        return Cloud.model_validate(entry | {"auth_type": entry["auth_type"] or _implied_auth_type(auth)} | derived)
     except ValidationError as exc:
         # Not the text of the exception, which repeats the value.
         error = exc.errors(include_url=False, include_context=False, include_input=False)[0]
@@ -203,7 +203,7 @@ def _cloud(name: str, entry: Mapping[str, object], where: str) -> Cloud:
 
 
 def auth_keys() -> set[str]:
-    """The keys of `auth` that any of the supported types has."""
+    """Return the keys of `auth` that any of the supported types has."""
     loaders: list[BaseLoader[BaseAuthPlugin]] = [
         loading.get_plugin_loader(auth_type) for auth_type in get_args(AuthType)
     ]
@@ -212,23 +212,23 @@ def auth_keys() -> set[str]:
 
 
 def _auth(entry: Mapping[str, object], where: str) -> dict[str, Any]:
-    """The section `auth`, completed as openstacksdk does it: its keys may also be outside of it, and one domain may be
-    that of both user and project."""
+    """Return the section `auth`, completed as openstacksdk does it: its keys may also be outside of it, and one domain
+    may be that of both user and project."""
     section = entry.get("auth", {})
     if not isinstance(section, dict):
         raise InvalidSpec(f"{where}: `auth` is not a mapping")
-    known = auth_keys()
-    beside = {key: value for key, value in entry.items() if key in known}
+    known_keys = auth_keys()
+    outside = {key: value for key, value in entry.items() if key in known_keys}
     auth = {key.replace("-", "_"): value for key, value in section.items() if value is not None}
     if (key := next((key for key in SECRET_KEYS if section.get(key, "") is None), None)) and not any(
-        (beside | auth).get(each) for each in SECRET_KEYS
+        (outside | auth).get(each) for each in SECRET_KEYS
     ):
         raise InvalidSpec(f"{where}: auth.{key} has no value; if it begins with #, put it in quotes")
-    if not auth and not beside:
+    if not auth and not outside:
         raise InvalidSpec(f"{where}: `auth` is missing")
     # The SDK prefers the keys outside of `auth` for project and domain, and `auth` for everything else.
-    scope = {key: value for key, value in beside.items() if key.startswith(("project_", "tenant_")) or "domain" in key}
-    auth = beside | auth | scope
+    scope = {key: value for key, value in outside.items() if key.startswith(("project_", "tenant_")) or "domain" in key}
+    auth = outside | auth | scope
     if auth.keys() & {"project_id", "project_name", "tenant_id", "tenant_name"}:
         for kind in ("id", "name"):
             if domain := auth.pop(f"domain_{kind}", None):
@@ -237,14 +237,14 @@ def _auth(entry: Mapping[str, object], where: str) -> dict[str, Any]:
 
 
 def _implied_auth_type(auth: Mapping[str, str]) -> str:
-    """The default if auth_type is missing. The SDK would use password and fail with an unclear message."""
+    """Infer a missing auth_type from the keys. The SDK would use password and fail with an unclear message."""
     if "application_credential_id" in auth or "application_credential_name" in auth:
         return "v3applicationcredential"
     return "token" if "token" in auth and "password" not in auth else "password"
 
 
 def auth_plugin(cloud: Cloud) -> BaseAuthPlugin:
-    """The keystoneauth plugin for this entry. Sends nothing. Raises InvalidSpec if keys are missing."""
+    """Return the keystoneauth plugin for this entry. Sends nothing. Raises InvalidSpec if keys are missing."""
     loader: BaseLoader[BaseAuthPlugin] = loading.get_plugin_loader(cloud.auth_type)
     values: dict[str, str] = {}
     for option in loader.get_options():
@@ -263,7 +263,7 @@ def auth_plugin(cloud: Cloud) -> BaseAuthPlugin:
 
 
 def _needed(cloud: Cloud) -> tuple[str, ...]:
-    """Without these, Keystone would refuse the login, or return a token that Cinder does not accept."""
+    """Return the keys that are needed to get a token that Cinder accepts. `|` separates alternatives."""
     if cloud.auth_type == "v3applicationcredential":
         return ("application_credential_id|application_credential_name", "application_credential_secret")
     if cloud.auth_type in TOKEN_TYPES:
@@ -272,38 +272,38 @@ def _needed(cloud: Cloud) -> tuple[str, ...]:
 
 
 ANSWER_LIMIT_BYTES = 16 << 20
-"""No answer that is read into memory may be larger. A page of 1000 volumes has about 3 MiB."""
+"""No response that is read into memory may be larger. A page of 1000 volumes has about 3 MiB."""
 
 PARSED_LIMIT_BYTES = 160 * MIB
-"""The most memory that one answer may take as Python objects. 16 MiB of `"a":"b",` would take 400 MiB."""
+"""The most memory that one response may take as Python objects. 16 MiB of `"a":"b",` would take 400 MiB."""
 
 SMALL_BYTES = 48 * MIB
-"""Answers up to this size are always accepted. A page of 1000 volumes is estimated at some 30 MiB."""
+"""Responses up to this size are always accepted. A page of 1000 volumes is estimated at some 30 MiB."""
 
 LARGE_ANSWERS_BYTES = 256 * MIB
-"""The most memory that all larger answers may take at the same time, in the whole process."""
+"""The most memory that all larger responses may take at the same time, in the whole process."""
 
 ITEM_BYTES = 240
-"""The memory of the most costly thing behind one `[`, `{` or `,`: an object with one key, or a key and its text."""
+"""The maximum memory for what follows one `[`, `{` or `,`: an object with one key, or a key and its text."""
 
 CONNECT_SECONDS = 10.0
 BODY_SECONDS = 120.0
-"""For the whole body of an answer. The timeout of a socket starts again with every byte."""
+"""The timeout for the entire body of a response. A socket's timeout starts again with every byte."""
 
 Paced = Callable[[str, Callable[[], requests.Response]], requests.Response]
-"""Gets a URL and the function that sends the request there, and calls it when it is time."""
+"""Takes a URL and the function that sends the request there, and calls that once the rate limit allows it."""
 
 SERVICES = {"block-storage": "block_storage", "image": "image"}
 API_VERSIONS = {"block-storage": "3", "image": "2"}
 
 REFUSALS = BackoffCurve(300, 3600)
-"""Wait between logins with credentials that Keystone refuses. With it there are never five within 30 minutes, after
+"""The wait between logins with credentials that Keystone refuses. It prevents five failures within 30 minutes, after
 which Keystone usually locks an account."""
 
 
 @dataclass
 class _Credentials:
-    """What is known of one set of credentials. Several Secrets may contain it."""
+    """The failed logins of one set of credentials, which several Secrets may contain."""
 
     lock: threading.Lock = field(default_factory=threading.Lock)
     refused: AuthRefused | None = None
@@ -315,7 +315,7 @@ class _Credentials:
 
 class LogIns:
     """Limits logins with a wrong password, so that Keystone does not lock the account: one for each version of a Secret,
-    then one after each wait of REFUSALS, for all users of the same credentials together. Thread-safe."""
+    then one after each wait of `LOGIN_BACKOFF`, for all users of the same credentials together. Thread-safe."""
 
     def __init__(self, size: int, monotonic: Callable[[], float] = time.monotonic) -> None:
         self._known: Cache[bytes, _Credentials] = Cache(size)
@@ -328,36 +328,36 @@ class LogIns:
         identity: Any = plugin
         log_in = identity.get_auth_ref
 
-        def watched(session: Any, **options: Any) -> Any:
-            known = self._known.get(digest, _Credentials)
-            with naming(secret), known.lock:
-                self._refuse(known, uid, version)
+        def limited_log_in(session: Any, **options: Any) -> Any:
+            state = self._known.get(digest, _Credentials)
+            with naming(secret), state.lock:
+                self._refuse(state, uid, version)
                 try:
                     access = log_in(session, **options)
                 except keystone_exceptions.Unauthorized as exc:
-                    known.refusals += 1
-                    known.again_at = self._monotonic() + REFUSALS.seconds(known.refusals)
+                    state.refusals += 1
+                    state.again_at = self._monotonic() + REFUSALS.seconds(state.refusals)
                     error = translated(exc, _login_call(cloud))
                     key = next(each for each in _needed(cloud) if each in SECRET_KEYS)
                     message = f"{error.message} (with auth.{key} of clouds.yaml)"
-                    known.refused = AuthRefused(message, status_code=401, request_id=error.request_id)
+                    state.refused = AuthRefused(message, status_code=401, request_id=error.request_id)
                     raise AuthRefused(message, status_code=401, request_id=error.request_id) from exc
-                known.refused, known.refusals = None, 0
+                state.refused, state.refusals = None, 0
                 return access
 
-        identity.get_auth_ref = watched
+        identity.get_auth_ref = limited_log_in
 
-    def _refuse(self, known: _Credentials, uid: str, version: str) -> None:
-        changed = known.versions.get(uid, version) != version
-        known.versions[uid] = version
-        seconds = known.again_at - self._monotonic()
-        if known.refused is None or changed or seconds <= 0:
+    def _refuse(self, state: _Credentials, uid: str, version: str) -> None:
+        changed = state.versions.get(uid, version) != version
+        state.versions[uid] = version
+        seconds = state.again_at - self._monotonic()
+        if state.refused is None or changed or seconds <= 0:
             return
         raise AuthRefused(
-            f"{known.refused.message}; the next login is in {seconds / 60:.0f} minutes, because failed logins can lock"
+            f"{state.refused.message}; the next login is in {seconds / 60:.0f} minutes, because failed logins can lock"
             " the account, or when the Secret is changed",
             status_code=401,
-            request_id=known.refused.request_id,
+            request_id=state.refused.request_id,
             retry_after_seconds=seconds,
         )
 
@@ -375,11 +375,11 @@ def connect(
     Threads may share it: the proxies exist already, keystoneauth locks its token, and urllib3's pool is thread-safe.
     Cookies, the part of a requests.Session that is not thread-safe, are disabled. The owner calls close().
 
-    No request is repeated automatically, except after a 401. So the body of a request MUST be iterable twice. Callers
+    No request is repeated automatically, except after a 401. So the body of a request must be iterable twice. Callers
     can set `retries` for a single request.
 
-    `watch` is called with the plugin before it logs in: see LogIns. `paced` sends each request: see RateLimiter. Raises
-    InvalidSpec, AuthRefused, Forbidden, Unavailable.
+    `watch` is called with the plugin before it logs in: see `LoginLimiter`. `paced` sends each request: see
+    RateLimiter. Raises InvalidSpec, AuthRefused, Forbidden, Unavailable.
     """
     plugin, http, verify = auth_plugin(cloud), _bounded_http(paced), _trusted_authorities(cloud, cacert)
     session, anonymous = (
@@ -407,7 +407,7 @@ def _login_call(cloud: Cloud) -> Call:
 
 
 def _log_in_through(anonymous: keystone_session.Session, plugin: Any, cloud: Cloud) -> None:
-    """Make the plugin send every login through a session that cannot ask it for a token.
+    """Make the plugin send every login through a session that cannot request a token from the plugin.
 
     The plugin holds its lock during a login. After a 401, keystoneauth repeats the version discovery with a token, for
     which the plugin's own session would wait forever.
@@ -451,32 +451,32 @@ def _discover(connection: Connection, service: str) -> None:
 
 
 def whereabouts(connection: Connection) -> str:
-    """Says for people which cloud, project and region this is. Sends no request while the token is valid."""
+    """Return the cloud, project and region as text for users. Sends no request while the token is valid."""
     auth: Any = connection.session.auth
     access = auth.get_access(connection.session)
     found = access.service_catalog.get_endpoints_data(service_type="block-storage")
-    regions = sorted({str(data.region_name) for many in found.values() for data in many if data.region_name})
+    regions = sorted({str(data.region_name) for endpoints in found.values() for data in endpoints if data.region_name})
     region = connection.config.get_region_name() or ", ".join(regions) or "(none)"
     project = f"{access.project_name} ({access.project_id})" if access.project_name else access.project_id
     return f"{auth.auth_url}, project {project}, region {region}"[:1024]
 
 
 def parsed_bytes(body: bytes | bytearray) -> int:
-    """Returns an upper limit of the memory that this JSON takes as text and as Python objects."""
+    """Return an upper limit of the memory that this JSON takes as text and as Python objects."""
     # One character beyond Latin-1 makes all of its text two or four times as long.
     width = 1 if body.isascii() and b"\\u" not in body else 4
     return 2 * width * len(body) + ITEM_BYTES * sum(body.count(each) for each in (b"[", b"{", b","))
 
 
 class _LargeAnswers:
-    """Limits the memory of all answers that are in use. Small ones are always accepted. Thread-safe."""
+    """Limits the memory of all responses that are in use. Small ones are always accepted. Thread-safe."""
 
     def __init__(self) -> None:
         self._taken_bytes = 0
-        self._lock = threading.RLock()  # the garbage collector can call _give_back inside of has_room
+        self._lock = threading.RLock()  # the garbage collector can call `_release` inside `try_reserve`
 
     def has_room(self, response: requests.Response, size_bytes: int) -> bool:
-        """Returns True and counts the size until the response is garbage-collected, or returns False."""
+        """Reserve the memory until the response is garbage-collected. Return False if that would exceed a limit."""
         if size_bytes <= SMALL_BYTES:
             return True
         with self._lock:
@@ -495,10 +495,10 @@ _LARGE = _LargeAnswers()
 
 
 class _BoundedAdapter(keystone_session.TCPKeepAliveAdapter):
-    """Limits the size of answers that are read into memory, refuses redirects, and connects to no denied address."""
+    """Limits the size of responses that are read into memory, refuses redirects, and connects to no denied address."""
 
-    def __init__(self, paced: Paced) -> None:
-        self._paced = paced
+    def __init__(self, rate_limited_send: Paced) -> None:
+        self._paced = rate_limited_send
         super().__init__()
 
     def init_poolmanager(self, *args: Any, **kwargs: Any) -> None:
@@ -523,7 +523,7 @@ class _BoundedAdapter(keystone_session.TCPKeepAliveAdapter):
 
 
 def _limited_body(response: requests.Response) -> bytes:
-    """As Response.content, but with limits for length, time and memory."""
+    """Read the body like `Response.content`, but with limits for length, time and memory."""
     body, deadline = bytearray(), time.monotonic() + BODY_SECONDS
     try:
         while block := response.raw.read1(1 << 16, decode_content=True):
@@ -542,29 +542,29 @@ def _limited_body(response: requests.Response) -> bytes:
 
 
 def _refuse_redirect(response: requests.Response) -> None:
-    """keystoneauth follows redirects and sends the token and the body along: to another host, from https to http, or to
-    a service that only the operator's network can reach, which may be another port of the same name."""
+    """Raise InvalidURL for a redirect. keystoneauth would follow it with the token and the body: to another host, from
+    https to http, or to a service that only the operator can reach, even at another port of the same host."""
     location = response.headers.get("Location")
     if location is None or not 300 < response.status_code < 400:
         return
-    there = urlsplit(urljoin(response.url, location))
+    url = urlsplit(urljoin(response.url, location))
     response.close()
     raise requests.exceptions.InvalidURL(
-        f"it redirects to {there.scheme}://{there.netloc.rpartition('@')[2]}{there.path}, and no redirect is followed;"
+        f"it redirects to {url.scheme}://{url.netloc.rpartition('@')[2]}{url.path}, and no redirect is followed;"
         " set the right URL in clouds.yaml or in the catalog"
     )
 
 
-def _bounded_http(paced: Paced) -> requests.Session:
+def _bounded_http(rate_limited_send: Paced) -> requests.Session:
     http = requests.Session()
     http.cookies.set_policy(DefaultCookiePolicy(allowed_domains=()))
     for scheme in ("http://", "https://"):
-        http.mount(scheme, _BoundedAdapter(paced))
+        http.mount(scheme, _BoundedAdapter(rate_limited_send))
     return http
 
 
 def _trusted_authorities(cloud: Cloud, cacert: Path | None) -> bool | str:
-    """The argument `verify` of requests: False, True (the system's CAs), or a file with CAs that replaces them."""
+    """Return `verify` for requests: False, True (the system's CAs), or a file with CAs that replaces them."""
     if cloud.insecure or not cloud.verify:
         return False
     if cacert is None:
@@ -582,8 +582,8 @@ def _trusted_authorities(cloud: Cloud, cacert: Path | None) -> bool | str:
 
 
 def _region(cloud: Cloud, session: keystone_session.Session) -> CloudRegion:
-    """The SDK's defaults, which Connection needs, without its automatic retries: image_status_code_retries is 5 there,
-    and would also repeat PUTs."""
+    """Return the configuration for a Connection: the SDK's defaults without its automatic retries, because its
+    image_status_code_retries of 5 would also repeat PUTs."""
     config: dict[str, Any] = {key: value for key, value in get_defaults().items() if not key.endswith("_retries")}
     config["interface"] = cloud.interface
     for service, url in cloud.endpoint_overrides.items():
@@ -595,24 +595,23 @@ def _region(cloud: Cloud, session: keystone_session.Session) -> CloudRegion:
 
 
 def _versioned(url: str, version: str | None) -> str:
-    """Completes an endpoint override, because the SDK uses it as it is whenever version discovery fails."""
+    """Add a missing version to an endpoint override, which the SDK uses as it is if version discovery fails."""
     is_complete = version is None or re.search(r"/v\d[\d.]*(/|$)", urlsplit(url).path)
     return url if is_complete else f"{url.rstrip('/')}/v{version}/"
 
 
 def _check_catalogue(cloud: Cloud, session: keystone_session.Session) -> None:
-    """Refuse a token without a project, a cloud without both services, and a missing region name if there are several
-    regions."""
+    """Require a token for a project, both Cinder and Glance, and a region name if there are several regions."""
     auth: Any = session.auth
     access = auth.get_access(session)
     if not access.project_id:
         raise InvalidSpec(f"clouds.yaml, cloud {cloud.name!r}: the token is not for a project")
-    catalogue = access.service_catalog
+    catalog = access.service_catalog
     for service in SERVICES:
         if service in cloud.endpoint_overrides:
             continue
-        found = catalogue.get_endpoints_data(service_type=service, interface=cloud.interface)
-        regions = sorted({str(data.region_name) for many in found.values() for data in many})
+        found = catalog.get_endpoints_data(service_type=service, interface=cloud.interface)
+        regions = sorted({str(data.region_name) for endpoints in found.values() for data in endpoints})
         listed = ", ".join(regions[:20]) or "none"
         if cloud.region_name is None and len(regions) > 1:
             raise InvalidSpec(
@@ -626,8 +625,7 @@ def _check_catalogue(cloud: Cloud, session: keystone_session.Session) -> None:
 
 
 def _keep_bodies_out_of_logs() -> None:
-    """At level DEBUG keystoneauth and the SDK log request bodies, and urllib3 logs URLs. So their level is at least
-    INFO."""
+    """Raise the libraries' log levels to INFO. At DEBUG, keystoneauth and the SDK log bodies, and urllib3 URLs."""
     for name in ("keystoneauth", "openstack", "urllib3"):
         logger = logging.getLogger(name)
         if logger.getEffectiveLevel() < logging.INFO:

@@ -1,4 +1,4 @@
-"""Renews the token before a request with which Cinder works for long.
+"""Renews the token before a request that starts a long operation in Cinder.
 
 Cinder calls Glance with the token of our request, and only after it has converted or exported the volume. Unless the cloud
 sends a service token with it, ours must still be valid then. keystoneauth renews one only in its last two minutes.
@@ -31,7 +31,7 @@ class Token:
         self._lock = threading.Lock()
 
     def freshen(self) -> None:
-        """Log in again, unless the token is new. Never raises: if the login fails, the old token may still do."""
+        """Log in again, unless the token is new. Never raises: if the login fails, the old token may still work."""
         auth: Any = self._session.auth
         with self._lock:
             if _is_fresh(auth.auth_ref):
@@ -45,7 +45,7 @@ class Token:
 
 
 def _is_fresh(access: Any) -> bool:
-    """True also without a token, because the next request logs in. In doubt, or if the clocks differ, it is old."""
+    """Return True for a recent token, or none, as the next request logs in. False in doubt or if clocks differ."""
     if access is None:
         return True
     with suppress(KeyError, TypeError, ValueError):

@@ -1,7 +1,7 @@
 """Finds the user's own cloud as the command `openstack` does: in clouds.yaml and its companions, and in OS_* variables.
 
-openstack.config says where the files are, and combines entry, profile, region and variables. It gets the files after they
-were decoded here: by itself it passes over one that it cannot read, logs its lines, and makes 83 of `project_id: 0123`.
+openstack.config provides the search path, and combines entry, profile, region and variables. It gets files that were
+decoded here: by itself it skips a file that it cannot read, logs its lines, and reads `project_id: 0123` as 83.
 
 | the cloud is | variables |
 |---|---|
@@ -35,7 +35,7 @@ from cinderbank.text_files import read_text
 Entry = dict[str, Any]
 
 FOLDERS = (".", "~/.config/openstack", "/etc/openstack")
-"""The usual ones of the folders in which OpenStack's clients look for clouds.yaml."""
+"""The most common folders in which OpenStack's clients look for clouds.yaml."""
 VARIABLES = "the OS_* variables"
 
 _SETTINGS = ("auth_type", "region_name", "interface", "verify", "insecure", "cacert", "cert", "key", *OVERRIDES)
@@ -45,7 +45,7 @@ _RIVALS = (
     ("project_domain_id", "project_domain_name"),
     ("user_domain_id", "user_domain_name"),
 )
-"""A variable for one of these replaces all of them in the entry."""
+"""A variable for one key of a group replaces all keys of that group in the entry."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,29 +59,30 @@ class UserCloud:
 
 
 def find_cloud(path: Path | None, name: str | None) -> UserCloud:
-    """`path` and `name` are the options. Sends no request, unless a profile is a URL. Raises InvalidSpec, OSError."""
+    """Return the cloud that the CLI options `path` and `name` and the OS_* variables select. Sends no request, unless a
+    profile is a URL. Raises InvalidSpec, OSError."""
     variables = {key[3:].lower(): value.rstrip("\r\n") for key, value in os.environ.items() if key.startswith("OS_")}
     variables = {key: value for key, value in variables.items() if value}
-    named = name or variables.get("cloud")
-    if "auth_url" in variables and not (named or path):
+    cloud_name = name or variables.get("cloud")
+    if "auth_url" in variables and not (cloud_name or path):
         with naming(VARIABLES):
             return UserCloud("openrc", _combined("openrc", {}, variables), None)
-    found = path or _first("clouds", variables.get("client_config_file"))
-    if found is None:
+    file = path or _first("clouds", variables.get("client_config_file"))
+    if file is None:
         raise InvalidSpec(
             f"there is no clouds.yaml in any of the directories {' '.join(FOLDERS)}; name it with --clouds-file, or"
             " source an openrc" + (" and unset OS_CLOUD" if variables.get("cloud") else "")
         )
-    chosen, entry = _entry_in(found, named, variables.get("client_secure_file"), searches=path is None)
+    chosen, entry = _entry_in(file, cloud_name, variables.get("client_secure_file"), searches=path is None)
     used, warning = _applicable(entry, variables, is_option=bool(name or path))
-    with naming(f"{found}, cloud {chosen!r}"):
+    with naming(f"{file}, cloud {chosen!r}"):
         combined = _combined(chosen, entry, used)
-    return UserCloud(chosen, combined, found, warning and f"{warning}: the cloud is {chosen!r} of {found}")
+    return UserCloud(chosen, combined, file, warning and f"{warning}: the cloud is {chosen!r} of {file}")
 
 
-def _first(stem: str, named: str | None = None, folders: tuple[str, ...] | None = None) -> Path | None:
-    if named:
-        return Path(os.path.expanduser(named))
+def _first(stem: str, explicit_path: str | None = None, folders: tuple[str, ...] | None = None) -> Path | None:
+    if explicit_path:
+        return Path(os.path.expanduser(explicit_path))
     # The first folder of the SDK is the one that was current when it was imported.
     for folder in folders or (FOLDERS[0], *loader.CONFIG_SEARCH_PATH[1:], *FOLDERS):
         for suffix in (*loader.YAML_SUFFIXES, *loader.JSON_SUFFIXES):
@@ -100,9 +101,9 @@ def _entry_in(path: Path, name: str | None, secure_file: str | None, *, searches
         problem = f"{path} has no cloud {name!r}" if name else f"{path} has {len(clouds)} clouds"
         raise InvalidSpec(f"{problem}; choose one with --os-cloud: {', '.join(clouds)}")
     secure = _first("secure", secure_file, (str(path.parent),)) or (_first("secure") if searches else None)
-    more = _read(secure).get("clouds") if secure else None
-    hidden = more.get(name) if isinstance(more, dict) else None
-    return name, _merged(clouds[name], hidden if isinstance(hidden, dict) else {})
+    secure_clouds = _read(secure).get("clouds") if secure else None
+    secure_entry = secure_clouds.get(name) if isinstance(secure_clouds, dict) else None
+    return name, _merged(clouds[name], secure_entry if isinstance(secure_entry, dict) else {})
 
 
 def _read(path: Path) -> dict[str, Any]:
@@ -115,32 +116,32 @@ def _read(path: Path) -> dict[str, Any]:
 
 
 def unusable_variables() -> str:
-    """Names the OS_* variables with credentials that are empty or misspelled, for the end of a message. Else empty."""
-    given = {key[3:].lower(): value for key, value in os.environ.items() if key.startswith("OS_")}
-    known = auth_keys()
+    """Return the end of a message that names the empty or misspelled OS_* variables with credentials, if any."""
+    variables = {key[3:].lower(): value for key, value in os.environ.items() if key.startswith("OS_")}
+    known_keys = auth_keys()
     notes = [
-        f"; OS_{key.upper()} is set, but {'is empty' if key in known else 'is not a known variable'}"
-        for key in known_in(given, ("auth_url", "username", "application_credential_id", *SECRET_KEYS))
-        if key not in known or not given[key].strip()
+        f"; OS_{key.upper()} is set, but {'is empty' if key in known_keys else 'is not a known variable'}"
+        for key in known_in(variables, ("auth_url", "username", "application_credential_id", *SECRET_KEYS))
+        if key not in known_keys or not variables[key].strip()
     ]
-    if "auth_url" not in given and (found := sorted(given.keys() & {"username", "application_credential_id"})):
+    if "auth_url" not in variables and (found := sorted(variables.keys() & {"username", "application_credential_id"})):
         notes.append(f"; OS_{found[0].upper()} is set, but OS_AUTH_URL is not")
     return "".join(notes)
 
 
 def _merged(old: Mapping[str, Any], new: Mapping[str, Any]) -> Entry:
-    """Without the keys that have no value, which the SDK cannot bear."""
-    found = dict(old)
+    """Return `old` updated recursively with `new`. None values are skipped, because the SDK fails on them."""
+    merged = dict(old)
     for key, value in new.items():
         if isinstance(value, dict):
-            found[key] = _merged(found[key] if isinstance(found.get(key), dict) else {}, value)
+            merged[key] = _merged(merged[key] if isinstance(merged.get(key), dict) else {}, value)
         elif value is not None:
-            found[key] = value
-    return found
+            merged[key] = value
+    return merged
 
 
 def _applicable(entry: Entry, variables: Mapping[str, str], *, is_option: bool) -> tuple[dict[str, str], str]:
-    """Returns the variables that apply to this entry, and a warning about the others."""
+    """Return the variables that apply to this entry, and a warning about the others."""
     own = entry | (entry["auth"] if isinstance(entry.get("auth"), dict) else {})
     missing = {key: value for key, value in variables.items() if key in (*SECRET_KEYS, "cacert") and key not in own}
     if "username" not in own and "user_id" not in own:
@@ -163,37 +164,37 @@ def _site(url: str) -> str:
 
 
 def _combined(name: str, entry: Entry, variables: Mapping[str, str]) -> Entry:
-    """Raises InvalidSpec."""
+    """Return the entry combined with the variables, its profile and its region. Raises InvalidSpec."""
     if not isinstance(entry.get("auth", {}), dict):
         raise InvalidSpec("`auth` is not a mapping")
-    known = auth_keys()
-    auth = {key: value for key, value in variables.items() if key in known}
-    replaced = {key for rivals in _RIVALS if auth.keys() & set(rivals) for key in rivals}
+    known_keys = auth_keys()
+    auth = {key: value for key, value in variables.items() if key in known_keys}
+    replaced = {key for group in _RIVALS if auth.keys() & set(group) for key in group}
     entry = {key: value for key, value in entry.items() if key not in replaced}
     entry["auth"] = {key: value for key, value in entry.get("auth", {}).items() if key not in replaced} | auth
     renamed = {"endpoint_type": "interface", "auth_plugin": "auth_type"}
-    asked = {renamed.get(key, key): value for key, value in variables.items() if renamed.get(key, key) in _SETTINGS}
+    overrides = {renamed.get(key, key): value for key, value in variables.items() if renamed.get(key, key) in _SETTINGS}
     if "regions" in entry and "region_name" in entry:
-        asked.setdefault("region_name", entry["region_name"])
-    for place in (entry, asked):
-        if "insecure" in place:  # the SDK knows only `true`
-            place["insecure"] = str(str(place["insecure"]).lower() in ("true", "yes", "on", "1"))
-    config = _resolved(name, entry, asked)
-    found = {key: config[key] for key in _SETTINGS if config.get(key) not in (None, "", False)}
-    found = {
-        key: value for key, value in found.items() if (key, value) not in (("interface", "public"), ("verify", True))
+        overrides.setdefault("region_name", entry["region_name"])
+    for mapping in (entry, overrides):
+        if "insecure" in mapping:  # the SDK knows only `true`
+            mapping["insecure"] = str(str(mapping["insecure"]).lower() in ("true", "yes", "on", "1"))
+    config = _resolved(name, entry, overrides)
+    cloud = {key: config[key] for key in _SETTINGS if config.get(key) not in (None, "", False)}
+    cloud = {
+        key: value for key, value in cloud.items() if (key, value) not in (("interface", "public"), ("verify", True))
     }
     if config.get("verify") is False:
-        found["verify"] = False
-    found["auth"] = {key: value for key, value in config.items() if key in known and value} | config["auth"]
+        cloud["verify"] = False
+    cloud["auth"] = {key: value for key, value in config.items() if key in known_keys and value} | config["auth"]
     if str(variables.get("identity_api_version") or config.get("identity_api_version")).startswith("3"):
-        _add_default_domain(found["auth"], variables.get("default_domain") or config.get("default_domain") or "default")
-    if "profile" in entry and "auth_url" not in found["auth"]:
+        _add_default_domain(cloud["auth"], variables.get("default_domain") or config.get("default_domain") or "default")
+    if "profile" in entry and "auth_url" not in cloud["auth"]:
         raise InvalidSpec(f"profile {entry['profile']!r} is in no clouds-public.yaml; add that file, or auth.auth_url")
-    return found
+    return cloud
 
 
-def _resolved(name: str, entry: Entry, asked: Mapping[str, Any]) -> Entry:
+def _resolved(name: str, entry: Entry, overrides: Mapping[str, Any]) -> Entry:
     public = _first("clouds-public") if entry.keys() & {"profile", "cloud"} else None
     files = {"clouds.json": {"clouds": {name: entry}}, "public.json": _read(public) if public else {}}
     contents = {file: json.dumps(content).encode() for file, content in files.items()}
@@ -206,7 +207,7 @@ def _resolved(name: str, entry: Entry, asked: Mapping[str, Any]) -> Entry:
                 override_defaults={"auth_type": None},
                 load_envvars=False,
             )
-            return dict(config.get_one(name, validate=False, **asked).config)
+            return dict(config.get_one(name, validate=False, **overrides).config)
     except SDKException as error:
         raise InvalidSpec(redact(str(error))) from None
     except Exception as error:  # noqa: BLE001 - whatever a wrong type causes in the SDK; its text may quote a secret

@@ -1,4 +1,4 @@
-"""The ages that retention rules state: hours to years."""
+"""Parses the ages in retention rules, from hours to years."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ AGE_ADVICE = "must be an age in h, d, w, mo (months) and y, such as 36h, 90d or 
 
 
 def parse_age(text: str, field: str) -> timedelta:
-    """Raises InvalidSpec, which names `field` and the value."""
+    """Parse an age such as `90d`. Raise InvalidSpec, naming `field` and the value, if it is malformed."""
     found = read_duration(text) if re.fullmatch(AGE_FORM, text) else None
     if found is None:
         raise InvalidSpec(f"{field} is {shown(text)}: {AGE_ADVICE}")

@@ -8,7 +8,7 @@
 | `RUN` | all backups of a run | |
 | `CONSISTENT` | one backup whose hooks held | counts if it has no hooks |
 | `FROZEN` | a run whose hooks held for all its backups at once | counts if it has no hooks |
-| `RESTORE` | the backups that a restore takes for a complete run (`bank.catalog.membership`) | |
+| `RESTORE` | the backups that a restore treats as a complete run (`bank.catalog.membership`) | |
 
 Groups are ranked for each volume, not by their members. So a group is replaced as soon as each of its volumes has a newer
 one, also after the selection, the server or the hooks have changed.
@@ -27,7 +27,7 @@ from cinderbank.facts import VolumeId
 from cinderbank.policy.volume_selection import Child, ChildState, newest_good
 
 Lines = Mapping[VolumeId, VolumeId]
-"""For each volume that counts, the one whose history its backups are: itself, or the restored one that replaced it."""
+"""Maps a volume to the volume whose history includes its backups: itself, or the restored volume that replaced it."""
 
 
 class Kind(IntEnum):
@@ -51,25 +51,25 @@ class ConsistencyGroup:
     kind: Kind
     members: Sequence[Child]
     head: Child
-    """Stands for all: a held member if there is any, else the one with the last snapshot."""
+    """The representative for retention: a member with a hold if there is one, else the one with the last snapshot."""
 
 
 def complete_groups(children: Iterable[Child], lines: Lines) -> list[ConsistencyGroup]:
-    """Returns the complete groups of every kind that occurs, the newest run first."""
+    """Return the complete groups of every kind that occurs, the newest run first."""
     runs: dict[datetime, list[Child]] = defaultdict(list)
     for child in children:
         runs[child.run_at].append(child)
-    found: list[ConsistencyGroup] = []
+    groups: list[ConsistencyGroup] = []
     kinds = _kinds_of([child for run in runs.values() for child in run])
-    expected: set[VolumeId] = set()  # a run that has skipped a volume has no trace of it, but an earlier run has
+    expected: set[VolumeId] = set()  # only an earlier run shows that a run has skipped a volume
     for _, run in sorted(runs.items()):
         present = {lines[each.volume_id] for each in run if each.volume_id in lines}
         expected |= present
         for kind, members in _of_run(run, has_skipped=len(present) < len(expected)):
             if kind in kinds:
-                found.append(_group(kind, members))
-    found += _restorable(child for _, run in sorted(runs.items()) for child in run)
-    return sorted(found, key=lambda each: each.head.run_at)[::-1]
+                groups.append(_group(kind, members))
+    groups += _restorable(child for _, run in sorted(runs.items()) for child in run)
+    return sorted(groups, key=lambda each: each.head.run_at)[::-1]
 
 
 def _group(kind: Kind, members: Sequence[Child]) -> ConsistencyGroup:
@@ -77,7 +77,7 @@ def _group(kind: Kind, members: Sequence[Child]) -> ConsistencyGroup:
 
 
 def _restorable(children: Iterable[Child]) -> Iterator[ConsistencyGroup]:
-    """Servers, and runs that do not record their size, are covered by the other kinds."""
+    """Yield the runs that a restore treats as complete. Other kinds cover servers and runs without a recorded size."""
     units: dict[object, dict[Membership, Child]] = defaultdict(dict)
     for each in children:
         if each.state is ChildState.GOOD and each.run_size:
@@ -112,9 +112,9 @@ def _of_run(run: Sequence[Child], *, has_skipped: bool) -> Iterator[tuple[Kind, 
     for volumes in dict.fromkeys(each.server_volumes for each in good.values()):
         if volumes and all(each in good for each in volumes):
             yield Kind.SERVER, [good[each] for each in volumes]
-    full = [members for members in sets.values() if len(members) >= max(each.set_size for each in members)]
-    yield from ((Kind.SET, members) for members in full)
-    if not has_skipped and sum(map(len, full)) == len(run):
+    full_sets = [members for members in sets.values() if len(members) >= max(each.set_size for each in members)]
+    yield from ((Kind.SET, members) for members in full_sets)
+    if not has_skipped and sum(map(len, full_sets)) == len(run):
         yield Kind.RUN, run
         if any(each.has_hooks for each in run):
             yield Kind.HOOKS, run
@@ -123,7 +123,7 @@ def _of_run(run: Sequence[Child], *, has_skipped: bool) -> Iterator[tuple[Kind, 
 
 
 def histories(groups: Iterable[ConsistencyGroup], lines: Lines) -> dict[tuple[Kind, VolumeId], list[ConsistencyGroup]]:
-    """Returns the groups of each kind and line: one of each run, in the given order."""
+    """Return the groups of each kind and lineage (`lines`): one per run, in the given order."""
     found: dict[tuple[Kind, VolumeId], list[ConsistencyGroup]] = defaultdict(list)
     for group in groups:
         for member in group.members:
@@ -135,8 +135,8 @@ def histories(groups: Iterable[ConsistencyGroup], lines: Lines) -> dict[tuple[Ki
 
 
 def server_histories(groups: Iterable[ConsistencyGroup], lines: Lines) -> list[list[ConsistencyGroup]]:
-    """Returns the sets of each server, in the given order. Another server does not replace them, even if it has their
-    volumes; only restored volumes in their lines do."""
+    """Return the groups of each server, one per run, in the given order. A group is omitted only when restored volumes
+    have replaced all its volumes in their lineages (`lines`), not when another server has the volumes."""
     found: dict[str, dict[datetime, ConsistencyGroup]] = defaultdict(dict)
     for group in groups:
         is_replaced = all(lines.get(each.volume_id, each.volume_id) != each.volume_id for each in group.members)
@@ -147,18 +147,18 @@ def server_histories(groups: Iterable[ConsistencyGroup], lines: Lines) -> list[l
 
 
 def relied_on(children: Iterable[Child], lines: Lines, volumes: Collection[VolumeId]) -> list[Child]:
-    """Returns the members of the newest groups of `volumes`: what replaces their older groups."""
+    """Return the backups in the newest complete groups of `volumes`. Retention relies on them to delete older ones."""
     wanted = {lines.get(each) for each in volumes}
     found = histories(complete_groups(children, lines), lines)
-    newest = dict.fromkeys(history[0] for (_, line), history in found.items() if line in wanted)
+    newest = dict.fromkeys(history[0] for (_, lineage), history in found.items() if lineage in wanted)
     return list({each.name: each for group in newest for each in group.members}.values())
 
 
 def recovery_points(children: Iterable[Child], lines: Lines) -> dict[VolumeId, Child]:
-    """Returns the newest good backup of each volume that is complete with those of its server and its hooks."""
-    found = list(children)
-    whole: dict[Kind, set[str]] = {kind: set() for kind in _kinds_of(found) if kind in BOUND}
-    for group in complete_groups(found, lines) if whole else ():
-        if group.kind in whole:
-            whole[group.kind].update(each.name for each in group.members)
-    return newest_good(each for each in found if all(each.name in names for names in whole.values()))
+    """Return each volume's newest good backup whose server group and hook group are complete."""
+    backups = list(children)
+    complete: dict[Kind, set[str]] = {kind: set() for kind in _kinds_of(backups) if kind in BOUND}
+    for group in complete_groups(backups, lines) if complete else ():
+        if group.kind in complete:
+            complete[group.kind].update(each.name for each in group.members)
+    return newest_good(each for each in backups if all(each.name in names for names in complete.values()))

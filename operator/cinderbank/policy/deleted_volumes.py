@@ -1,7 +1,7 @@
 """Decides whose backups expire because their volume is gone (retention.expireGoneAfter). Pure functions.
 
-A volume that was lost is what backups are for. So they never expire while something stands in its place that does not
-have its data: a new volume under its claim or name, or a restored one without a good backup.
+Backups exist to recover lost volumes. So they never expire while the volume has a replacement that may lack its data: a
+new volume under its PVC or name, or a restored one without a good backup.
 """
 
 from __future__ import annotations
@@ -19,15 +19,16 @@ LONGEST_GAP = timedelta(days=1)
 
 
 def has_gap(timetable: CronSchedule, judged_until: datetime | None, now: datetime) -> bool:
-    """True if the policy has not seen the time pass: the operator was away, or the clock has jumped. Such time must not
-    count for an expiry."""
+    """Return True if the schedule was not evaluated for too long, because the operator was down or the clock has
+    jumped. Such time must not count towards an expiry."""
     return judged_until is not None and now - timetable.next_after(judged_until) > LONGEST_GAP
 
 
 def may_expire(
     volumes: Sequence[VolumeFacts], children: Sequence[Child], coverage: Coverage, project: str
 ) -> list[VolumeId]:
-    """Returns the volumes with backups that `volumes`, all of the project, lack. Cinder must still confirm each."""
+    """Return the deleted volumes whose backups may expire. `volumes` must be all volumes of the project. The caller
+    must still confirm each deletion with Cinder."""
     present = {each.id for each in volumes}
     missing: dict[VolumeId, list[Child]] = defaultdict(list)
     for child in sorted(children, key=lambda each: each.run_at):
@@ -35,12 +36,12 @@ def may_expire(
             missing[child.volume_id].append(child)
     if not missing:
         return []
-    holders, protected = _holders(volumes, coverage.claims), newest_good(children)
+    by_name, protected = _holders(volumes, coverage.claims), newest_good(children)
     return [
         volume_id
-        for volume_id, own in missing.items()
-        # Other credentials see none of the volumes of the earlier ones.
-        if all(each.project in ("", project) for each in own) and not _is_needed(own, holders, protected)
+        for volume_id, backups in missing.items()
+        # After a change of the credentials, the volumes of the previous project only appear to be deleted.
+        if all(each.project in ("", project) for each in backups) and not _is_needed(backups, by_name, protected)
     ]
 
 
@@ -51,27 +52,28 @@ def _place(identity: Identity) -> tuple[str, str]:
     return ("claim", identity.claim) if identity.claim else ("name", identity.name)
 
 
-def _holders(volumes: Sequence[VolumeFacts], claims: Mapping[VolumeId, str]) -> Holders:
-    """The volumes under each claim and name. A claim that is bound has one: not those that a rollback has kept."""
-    usable, bound = protectable(volumes), set(claims.values())
+def _holders(volumes: Sequence[VolumeFacts], pvcs: Mapping[VolumeId, str]) -> Holders:
+    """Group the volumes by PVC, or else by name. A bound PVC has only its current volume, not the retained ones."""
+    usable, bound = protectable(volumes), set(pvcs.values())
     found: dict[tuple[str, str], list[tuple[VolumeFacts, Identity]]] = defaultdict(list)
     for volume in (each for each in volumes if each.id in usable):
-        identity = identity_of(volume.id, volume.name, volume.metadata, claims.get(volume.id, ""))
-        if volume.id in claims or identity.claim not in bound:
+        identity = identity_of(volume.id, volume.name, volume.metadata, pvcs.get(volume.id, ""))
+        if volume.id in pvcs or identity.claim not in bound:
             found[_place(identity)].append((volume, identity))
     return found
 
 
-def _is_needed(own: Iterable[Child], holders: Holders, protected: Collection[VolumeId]) -> bool:
-    """`own` are the backups of one volume, oldest first."""
-    known = [(each.identity, each.run_at) for each in own if each.identity is not None]
-    if not known:
+def _is_needed(backups: Iterable[Child], by_name: Holders, protected: Collection[VolumeId]) -> bool:
+    """Return True if a deleted volume's identity is unknown, or if a volume with its PVC or name has another origin or
+    no good backup. `backups` are those of the deleted volume, oldest first."""
+    recorded = [(each.identity, each.run_at) for each in backups if each.identity is not None]
+    if not recorded:
         return True
-    was, last_at = known[-1]
-    for place in {_place(identity) for identity, _ in known}:
-        for volume, identity in holders.get(place, ()):
+    last_identity, last_at = recorded[-1]
+    for key in {_place(identity) for identity, _ in recorded}:
+        for volume, identity in by_name.get(key, ()):
             # Among volumes without a name, like those that Nova creates, only a later one may be a successor.
-            is_bystander = not place[1] and volume.created_at is not None and volume.created_at < last_at
-            if not is_bystander and (identity.origin != was.origin or volume.id not in protected):
+            is_unrelated = not key[1] and volume.created_at is not None and volume.created_at < last_at
+            if not is_unrelated and (identity.origin != last_identity.origin or volume.id not in protected):
                 return True
     return False

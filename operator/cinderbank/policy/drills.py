@@ -19,13 +19,11 @@ from cinderbank.policy.schedule import CronSchedule
 from cinderbank.policy.volume_selection import Child, ChildState, last_by_volume, newest_good
 
 BATCH = 20
-"""Maximum number of drills to create, and of old ones to delete, per tick."""
+"""Maximum number of drills to create, and of old ones to delete, per reconciliation."""
 
 
 @dataclass(frozen=True, slots=True)
 class DrillPlan:
-    """The drills to create and to delete."""
-
     start: tuple[Child, ...]
     """The backups to drill, those of the volume with the oldest last drill first."""
     waiting: int
@@ -42,9 +40,10 @@ class Runs:
     timetable: CronSchedule
 
     def lie_between(self, earlier: Child, later: Child, children: Iterable[Child]) -> bool:
-        """Retention deletes backups, so the times of the schedule count too; those of triggers only have backups."""
-        made = {c.first_run_at for c in children if c.volume_id == later.volume_id and c.first_run_at > earlier.run_at}
-        if len(made) >= self.count and later.run_at > earlier.run_at:
+        """Return True if `later` is at least `count` runs after `earlier`. Scheduled times count because retention
+        deletes backups; existing backups count because a triggered run has no scheduled time."""
+        runs = {c.first_run_at for c in children if c.volume_id == later.volume_id and c.first_run_at > earlier.run_at}
+        if len(runs) >= self.count and later.run_at > earlier.run_at:
             return True
         times = islice(self.timetable.times_after(earlier.run_at), self.count)
         return all(at <= later.run_at for at in times)
@@ -70,9 +69,9 @@ def plan_drills(
     now: datetime,
     history: DrillHistory = ONLY_THE_LAST,
 ) -> DrillPlan:
-    """Decides which drills to create and to delete. With `most_at_once` 0, none is created."""
-    # later ones were made while the clock was wrong
-    children, drills = ([each for each in made if each.run_at <= now] for made in (children, drills))
+    """Decide which drills to create and to delete. With `most_at_once` 0, none is created."""
+    # Ignore objects from the future, which were created while the clock was wrong.
+    children, drills = ([each for each in objects if each.run_at <= now] for objects in (children, drills))
     last = last_by_volume(drills)
     per_volume: dict[VolumeId, list[Child]] = defaultdict(list)
     for child in children:
@@ -88,21 +87,20 @@ def plan_drills(
             due.append((drill is not None and drill.run_at.timestamp(), volume_id, child))
     working = sum(each.state is ChildState.WORKING for each in drills)
     busy = {volume_id for volume_id, drill in last.items() if drill.state is ChildState.WORKING}
-    free = [child for _, volume_id, child in sorted(due) if volume_id not in busy]
-    start = tuple(free[: max(0, min(BATCH, most_at_once - working))])
+    startable = [child for _, volume_id, child in sorted(due) if volume_id not in busy]
+    start = tuple(startable[: max(0, min(BATCH, most_at_once - working))])
     ended = [each for each in drills if each.state in (ChildState.GOOD, ChildState.FAILED)]
     kept = {each.name for each in last_by_volume(ended).values()}
-    seen: Counter[tuple[VolumeId, ChildState]] = Counter()
+    counts: Counter[tuple[VolumeId, ChildState]] = Counter()
     for each in sorted(ended, key=lambda drill: drill.run_at, reverse=True):
-        seen[each.volume_id, each.state] += 1
-        if seen[each.volume_id, each.state] <= (history.passed if each.state is ChildState.GOOD else history.failed):
+        counts[each.volume_id, each.state] += 1
+        if counts[each.volume_id, each.state] <= (history.passed if each.state is ChildState.GOOD else history.failed):
             kept.add(each.name)
     return DrillPlan(start, len(due) - len(start), tuple(each for each in ended if each.name not in kept)[:BATCH])
 
 
 def drilled(drills: Sequence[Child], selected: Collection[VolumeId], waiting: int) -> Condition:
-    """Returns the condition Drilled. The last drill of each selected volume counts, and every drill that found a
-    difference."""
+    """Return the Drilled condition, from each selected volume's last drill and all drills that found a difference."""
     different = [each for each in drills if each.state is ChildState.DIFFERENT]
     ended = [each for each in drills if each.state in (ChildState.GOOD, ChildState.FAILED)]
     last = [each for each in last_by_volume(ended).values() if each.volume_id in selected]

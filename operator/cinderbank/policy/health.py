@@ -1,4 +1,4 @@
-"""What the status of a policy says about its last backups, and about volumes that it misses. Pure functions."""
+"""Computes a policy's conditions about its last backups and the volumes that it misses. Pure functions."""
 
 from __future__ import annotations
 
@@ -15,9 +15,9 @@ MOST_NAMED = 3
 
 
 def not_covered(selection: Selection, coverage: Coverage) -> tuple[str, str] | None:
-    """Returns reason and message if the policy does not back up a volume that it should."""
+    """Return reason and message if the policy does not back up a volume that it should."""
     if selection.unseen:
-        names = _some(f"{claim} ({volume_id})" for volume_id, claim in selection.unseen.items())
+        names = _some(f"{pvc} ({volume_id})" for volume_id, pvc in selection.unseen.items())
         return "ClaimsNotInProject", (
             f"selected PVCs are not backed up, because the project does not have their volumes: {names}. Use"
             " credentials of their project in spec.template.spec.cloudCredentialsRef, or add them to"
@@ -35,27 +35,27 @@ def not_covered(selection: Selection, coverage: Coverage) -> tuple[str, str] | N
 def backups_succeeded(
     children: Iterable[Child], selected: Collection[VolumeId], repeat_at: datetime | None
 ) -> tuple[Condition, bool]:
-    """Returns the condition BackupsSucceeded, and whether a person must act: a backup is Stalled, or has failed again."""
-    ours = sorted((each for each in children if each.volume_id in selected), key=lambda each: each.run_at)
-    if stuck := [each for each in ours if each.state is ChildState.WORKING and each.reason]:
+    """Return the BackupsSucceeded condition, and whether a user must act: a backup is Stalled or has failed again."""
+    backups = sorted((each for each in children if each.volume_id in selected), key=lambda each: each.run_at)
+    if stuck := [each for each in backups if each.state is ChildState.WORKING and each.reason]:
         message = f"VolumeBackups cannot continue: {_named(stuck)}; their Stalled condition explains what to do"
         return Condition("BackupsSucceeded", "False", "BackupsStalled", message), True
     ended: dict[VolumeId, list[Child]] = defaultdict(list)
-    for each in ours:
+    for each in backups:
         if each.state not in (ChildState.WORKING, ChildState.LEAVING) and not each.is_canceled:
             ended[each.volume_id].append(each)
-    if failed := [of for of in ended.values() if of[-1].state is ChildState.FAILED]:
-        is_again = any(of[-1].attempt or (len(of) > 1 and of[-2].state is ChildState.FAILED) for of in failed)
+    if failed := [runs for runs in ended.values() if runs[-1].state is ChildState.FAILED]:
+        recurs = any(runs[-1].attempt or (len(runs) > 1 and runs[-2].state is ChildState.FAILED) for runs in failed)
         advice = "a new spec.trigger runs the policy now" if repeat_at is None else f"next retry at {repeat_at:%FT%TZ}"
-        message = f"the last backup of {len(failed)} volumes failed: {_named(of[-1] for of in failed)}; {advice}"
-        return Condition("BackupsSucceeded", "False", "BackupsFailed", message), is_again
-    if lost := [of[-1] for of in ended.values() if of[-1].state is ChildState.LOST]:
+        message = f"the last backup of {len(failed)} volumes failed: {_named(runs[-1] for runs in failed)}; {advice}"
+        return Condition("BackupsSucceeded", "False", "BackupsFailed", message), recurs
+    if lost := [runs[-1] for runs in ended.values() if runs[-1].state is ChildState.LOST]:
         message = (
             f"the last backup of {len(lost)} volumes is missing from the bank, damaged, or not readable with its keys:"
             f" {_named(lost)}; a new spec.trigger runs the policy now"
         )
         return Condition("BackupsSucceeded", "False", "BackupLost", message), False
-    if canceled := [each for each in last_by_volume(ours).values() if each.is_canceled]:
+    if canceled := [each for each in last_by_volume(backups).values() if each.is_canceled]:
         return Condition("BackupsSucceeded", "Unknown", "Canceled", f"canceled: {_named(canceled)}"), False
     if not ended or len(ended) < len(selected):
         return Condition("BackupsSucceeded", "Unknown", "NoBackupYet", "not every volume has a backup yet"), False
@@ -63,10 +63,10 @@ def backups_succeeded(
 
 
 def consistent(children: Iterable[Child], selected: Collection[VolumeId]) -> Condition:
-    """Returns the condition Consistent of a policy with hooks. Runs that have not ended do not count."""
-    ours = [each for each in children if each.volume_id in selected]
-    running = {each.run_at for each in ours if each.state is ChildState.WORKING}
-    ended = newest_good(each for each in ours if each.run_at not in running)
+    """Return the condition Consistent of a policy with hooks. Runs that have not ended do not count."""
+    backups = [each for each in children if each.volume_id in selected]
+    running = {each.run_at for each in backups if each.state is ChildState.WORKING}
+    ended = newest_good(each for each in backups if each.run_at not in running)
     newest = [each for each in ended.values() if each.has_hooks]
     if failed := [each for each in newest if not each.is_consistent]:
         message = f"the hooks failed for {_named(failed)}; their Consistent condition explains why"

@@ -1,8 +1,8 @@
 """Decides which backups are kept or deleted, and why. Pure functions.
 
-Each volume is judged alone, by the snapshot times of its backups. Only Completed backups count as copies. The current
-time plays no role, so nothing is deleted just because time passes without a new backup. The exception is asked for
-by expireGoneAfter (`policy.deleted_volumes`).
+Each volume is evaluated separately, by the snapshot times of its backups. Only Completed backups count as copies. The
+current time plays no role, so nothing is deleted just because time passes without a new backup. The exception is
+expireGoneAfter (`policy.deleted_volumes`).
 
 | a good backup is kept as | because |
 |---|---|
@@ -12,7 +12,7 @@ by expireGoneAfter (`policy.deleted_volumes`).
 | `Within` | it is at most keepWithin older than the newest |
 | `Adopted` | it was found in the bank, and may have had a hold, or be another cluster's (`policy.adoption`) |
 | `NotOwner` | another namespace or cluster owns it (`controllers.ownership`) |
-| `WholeServer` `WholeSet` `Consistent` | it is in a group that is kept (`needed_together`) |
+| `WholeServer` `WholeSet` `Consistent` | it is in a group that is kept (`backups_in_kept_groups`) |
 | `NewestFailed` | the last finished backup of its volume failed or was lost, so the older ones stay |
 | `NoRule` | the policy has no keep rule, so nothing is deleted |
 | `DeletesLimited` | it is deleted after a later run (maxDeletesPerRun) |
@@ -88,15 +88,15 @@ class Retention:
     min_good: int = 1
     failed_last: int = 3
     max_deletes_per_run: int | None = None
-    """None: twice the number of volumes, at least LEAST_DELETES_PER_RUN."""
+    """None means twice the number of volumes, but at least `MIN_DELETES_PER_RUN`."""
     within: timedelta | None = None
     now: datetime | None = None
-    """`within` counts from here if the newest backup is later: it was made while the clock was wrong."""
+    """`within` counts from this time if the newest backup is later, because it was made while the clock was wrong."""
     expired: frozenset[VolumeId] = frozenset()
     """Volumes that are gone, and whose backups no keep rule keeps any more."""
     prunes_adopted: bool = False
     not_owned: frozenset[str] = frozenset()
-    """The names of backups that must stay for their owner."""
+    """The names of the backups that are kept because another namespace or cluster owns them."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -114,10 +114,11 @@ def judge(
     needed: Mapping[str, Why] | Collection[str] = (),
     lines: Lines | None = None,
 ) -> tuple[Verdict, ...]:
-    """Decides about each backup. Returns those to delete, oldest first, then those to keep, newest first.
+    """Decide about each backup. Returns those to delete, oldest first, then those to keep, newest first.
 
     Backups that are already being deleted are not returned. `deleted_in_run` is the number that was deleted since the
-    last run began. `needed` is the result of `needed_together`, or the names that servers need.
+    last run began. `needed` is the result of `backups_in_kept_groups`, or the names of the backups that servers need.
+    `lines` are the lineages of the volumes.
     """
     per_volume: dict[VolumeId, list[Child]] = defaultdict(list)
     for child in children:
@@ -126,34 +127,35 @@ def judge(
         Verdict(v.child, True, (Why.ADOPTED,))
         if not v.kept and v.child.is_adopted and not retention.prunes_adopted
         else v
-        for line, found in per_volume.items()
-        for v in (_of_expired(found) if line in retention.expired else _of_volume(retention, found, zone))
+        for lineage, backups in per_volume.items()
+        for v in (_of_expired(backups) if lineage in retention.expired else _of_volume(retention, backups, zone))
     ]
     together = needed if isinstance(needed, Mapping) else dict.fromkeys(needed, Why.WHOLE_SERVER)
-    why = {**dict.fromkeys(retention.not_owned, Why.NOT_OWNER), **together}
+    keep = {**dict.fromkeys(retention.not_owned, Why.NOT_OWNER), **together}
     verdicts = [
-        Verdict(v.child, True, (why[v.child.name],)) if not v.kept and v.child.name in why else v for v in verdicts
+        Verdict(v.child, True, (keep[v.child.name],)) if not v.kept and v.child.name in keep else v for v in verdicts
     ]
-    most = limit_of(retention, len(per_volume)).max_deletes_per_run or 0
+    max_deletes = limit_of(retention, len(per_volume)).max_deletes_per_run or 0
     deleted = sorted((v for v in verdicts if not v.kept), key=_failed_first)
-    room = max(0, most - deleted_in_run)
-    later = [Verdict(v.child, True, (Why.DELETES_LIMITED,)) for v in deleted[room:]]
-    kept = sorted([v for v in verdicts if v.kept] + later, key=_age, reverse=True)
-    return (*deleted[:room], *kept)
+    allowed = max(0, max_deletes - deleted_in_run)
+    deferred = [Verdict(v.child, True, (Why.DELETES_LIMITED,)) for v in deleted[allowed:]]
+    kept = sorted([v for v in verdicts if v.kept] + deferred, key=_age, reverse=True)
+    return (*deleted[:allowed], *kept)
 
 
 def needed_together(retention: Retention, children: Iterable[Child], zone: ZoneInfo, lines: Lines) -> dict[str, Why]:
-    """Returns, by name, the backups in the complete groups that are kept: for each volume the newest of every kind, and
-    those of servers and hooks that the rules keep.
+    """Return the reason to keep each backup, by name, that a complete group needs. The kept groups are each volume's
+    newest of every kind, and the server and hook groups that the rules keep.
 
-    After a run in which one volume failed, the rules for single volumes would keep backups of different runs.
+    Otherwise, after a run in which one volume failed, the per-volume rules would keep backups of different
+    runs.
     """
     groups = complete_groups(children, lines)
-    of_volumes = histories(groups, lines)
-    bound = [of for (kind, _), of in of_volumes.items() if kind in BOUND and any(len(it.members) > 1 for it in of)]
-    kept = {history[0] for history in of_volumes.values()}
-    living = (each for each in groups if not all(it.volume_id in retention.expired for it in each.members))
-    for history in (*bound, *server_histories(living, lines)):
+    by_volume = histories(groups, lines)
+    bound = [runs for (kind, _), runs in by_volume.items() if kind in BOUND and any(len(it.members) > 1 for it in runs)]
+    kept = {history[0] for history in by_volume.values()}
+    unexpired = (each for each in groups if not all(it.volume_id in retention.expired for it in each.members))
+    for history in (*bound, *server_histories(unexpired, lines)):
         reasons = _keep_reasons(retention, [each.head for each in history], zone)
         kept.update(each for each in history if reasons[each.head.name])
     return {
@@ -167,14 +169,14 @@ def needed_together(retention: Retention, children: Iterable[Child], zone: ZoneI
 
 
 def limit_of(retention: Retention, volumes: int) -> Retention:
-    """Returns the rules with max_deletes_per_run set; its default depends on the number of volumes."""
+    """Return the rules with max_deletes_per_run set; its default depends on the number of volumes."""
     if retention.max_deletes_per_run is not None:
         return retention
     return replace(retention, max_deletes_per_run=max(LEAST_DELETES_PER_RUN, 2 * volumes))
 
 
 def _failed_first(verdict: Verdict) -> tuple[bool, datetime, str]:
-    """Sorts failed backups first: they have no data in the bank, so deleting them removes no copy."""
+    """Return a sort key that puts failed backups first, as they have no data in the bank, and then the oldest."""
     return verdict.child.state is not ChildState.FAILED, *_age(verdict)
 
 
@@ -196,57 +198,57 @@ def _of_volume(retention: Retention, children: list[Child], zone: ZoneInfo) -> l
     failed = [c for c in newest_first if c.state is ChildState.FAILED]
     bad = [c for c in newest_first if c.state in (ChildState.FAILED, ChildState.LOST)]
     verdicts = [Verdict(c, True, (OTHERS[c.state],)) for c in newest_first if c.state in OTHERS]
-    broken = bool(bad) and (not good or bad[0].point_at > good[0].point_at)
+    newest_failed = bool(bad) and (not good or bad[0].point_at > good[0].point_at)
     reasons = _keep_reasons(retention, good, zone)
     for child in good:
-        why = reasons[child.name]
-        if not why and broken:
-            why = [Why.NEWEST_FAILED]
-        verdicts.append(Verdict(child, bool(why), tuple(why) or (Why.NO_RULE_KEEPS_IT,)))
+        kept_for = reasons[child.name]
+        if not kept_for and newest_failed:
+            kept_for = [Why.NEWEST_FAILED]
+        verdicts.append(Verdict(child, bool(kept_for), tuple(kept_for) or (Why.NO_RULE_KEEPS_IT,)))
     for number, child in enumerate(failed):
         reason = Why.FAILED_LAST if number < retention.failed_last else Why.OLD_FAILURE
         if child.hold:
             reason = Why.HELD
-        elif reason is Why.OLD_FAILURE and number == 0 and broken:
+        elif reason is Why.OLD_FAILURE and number == 0 and newest_failed:
             reason = Why.NEWEST_FAILED  # it shows why the older backups stay
         verdicts.append(Verdict(child, reason is not Why.OLD_FAILURE, (reason,)))
     return verdicts
 
 
 def _keep_reasons(retention: Retention, good: list[Child], zone: ZoneInfo) -> dict[str, list[Why]]:
-    """`good` is newest first."""
+    """Return the rules that keep each backup, by its name. `good` must be sorted newest first."""
     reasons: dict[str, list[Why]] = {child.name: [] for child in good}
     runs: set[tuple[VolumeId, datetime]] = set()
     for child in good:
-        # A run counts once, however often it was repeated.
-        number = inf if (child.volume_id, child.first_run_at) in runs else len(runs)
+        # A run counts once, however often it was retried.
+        rank = inf if (child.volume_id, child.first_run_at) in runs else len(runs)
         runs.add((child.volume_id, child.first_run_at))
         if child.hold:
             reasons[child.name].append(Why.HELD)
         if not any(retention.keep.values()) and retention.within is None:
             reasons[child.name].append(Why.NO_RULE)
-        elif number < retention.min_good:
+        elif rank < retention.min_good:
             reasons[child.name].append(Why.MIN_GOOD)
-        if number < retention.keep.get(Why.LAST, 0):
+        if rank < retention.keep.get(Why.LAST, 0):
             reasons[child.name].append(Why.LAST)
         newest_at = min(good[0].point_at, retention.now or good[0].point_at)
         if retention.within is not None and newest_at - child.point_at <= retention.within:
             reasons[child.name].append(Why.WITHIN)
-    for period, form in PERIODS.items():
-        seen: set[str] = set()
+    for period, time_format in PERIODS.items():
+        buckets: set[str] = set()
         for child in good:
-            if len(seen) >= retention.keep.get(period, 0):
+            if len(buckets) >= retention.keep.get(period, 0):
                 break
-            bucket = child.point_at.astimezone(zone).strftime(form)
-            if bucket not in seen:
-                seen.add(bucket)
+            bucket = child.point_at.astimezone(zone).strftime(time_format)
+            if bucket not in buckets:
+                buckets.add(bucket)
                 reasons[child.name].append(period)
     _keep_consistent_attempts(good, reasons)
     return reasons
 
 
 def _keep_consistent_attempts(good: list[Child], reasons: dict[str, list[Why]]) -> None:
-    """A repeat whose hooks failed does not displace the attempt of the same run in which they held."""
+    """Also keep the consistent attempt of each kept run, so that a retry with failed hooks cannot displace it."""
     consistent = {(each.volume_id, each.first_run_at): each for each in reversed(good) if each.is_consistent}
     for child in good:
         best = consistent.get((child.volume_id, child.first_run_at))

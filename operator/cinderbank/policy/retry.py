@@ -1,7 +1,7 @@
-"""Decides which failed backups a policy repeats before its next run, and when. Pure functions.
+"""Decides which failed backups a policy retries before its next run, and when. Pure functions.
 
-A repeat is a run of some volumes. Its VolumeBackups have the number of the attempt in a label, so neither a restart nor a
-lost status begins the count anew.
+A retry is a run of some volumes. Its VolumeBackups have the number of the attempt in a label, so neither a restart nor
+a lost status resets the count.
 """
 
 from __future__ import annotations
@@ -15,9 +15,8 @@ from cinderbank.policy.schedule import Judged, Run, RunRules
 from cinderbank.policy.volume_selection import Attempt, Child, ChildState, last_by_volume, newest_good
 
 GROWTH = 4
-"""Each wait is this many times the one before."""
 LEAST_GAP = timedelta(minutes=1)
-"""Between a repeat and the next repeat or run: the watch must have reported its backups by then."""
+"""The time from a retry to the next retry or run, in which the watch must report the retry's backups."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,10 +31,10 @@ class Repeat:
 def pending_repeats(
     limit: int, delay: timedelta, units: Iterable[Sequence[VolumeId]], children: Sequence[Child]
 ) -> list[Repeat]:
-    """Returns a repeat for each of the `units`, which are volumes that need each other, whose last backups have all ended
-    and include a failed one. One that somebody has canceled or is deleting prevents it."""
+    """Return a retry for each unit (volumes that need each other) whose last backups have all ended and include a
+    failed one, up to `limit` retries. A backup that was canceled or is being deleted prevents the retry."""
     last = last_by_volume(children)
-    good, found = newest_good(children), []
+    good, retries = newest_good(children), []
     for volumes in units:
         members = [last[each] for each in volumes if each in last]
         if not any(each.state is ChildState.FAILED for each in members):
@@ -46,14 +45,14 @@ def pending_repeats(
         done = 0 if newest.attempt is None else newest.attempt.number
         if done < limit:
             ended_at = max(newest.run_at, *(each.ended_at or each.run_at for each in members))
-            took = [c.ended_at - c.point_at for each in volumes if (c := good.get(each)) and c.ended_at]
+            durations = [c.ended_at - c.point_at for each in volumes if (c := good.get(each)) and c.ended_at]
             attempt = Attempt(newest.first_run_at, done + 1)
-            found.append(Repeat(volumes, attempt, ended_at + delay * GROWTH**done, max([LEAST_GAP, *took])))
-    return found
+            retries.append(Repeat(volumes, attempt, ended_at + delay * GROWTH**done, max([LEAST_GAP, *durations])))
+    return retries
 
 
 def due_in(run: Run, repeats: Iterable[Repeat], rules: RunRules) -> dict[VolumeId, Attempt]:
-    """Returns the volumes of a repeat that has begun."""
+    """Return the attempt of each volume whose retry is due in `run` and can end before the next scheduled run."""
     scheduled_at = rules.timetable.next_after(run.at)
     due = (each for each in repeats if each.due_at <= run.at <= scheduled_at - each.lasts)
     return {volume_id: each.attempt for each in due for volume_id in each.volumes}
@@ -62,7 +61,7 @@ def due_in(run: Run, repeats: Iterable[Repeat], rules: RunRules) -> dict[VolumeI
 def with_repeat(
     judged: Judged, rules: RunRules, repeats: Iterable[Repeat], children: Iterable[Child], now: datetime
 ) -> tuple[Judged, datetime | None]:
-    """Begins a repeat if one is due and nothing else runs. Else also returns when the next one is due."""
+    """Start a retry run in the decision if one is due and no run is active. Else also return when the next is due."""
     memory, earliest = judged.memory, now.replace(microsecond=0)
     if memory.run is not None or rules.suspend:
         return judged, None
@@ -70,7 +69,7 @@ def with_repeat(
         if all(each.run_at != last for each in children):
             return judged, None  # its backups were refused, or are not reported yet: no label counts that attempt
         earliest = max(earliest, last + LEAST_GAP)
-    # The next run would skip the volumes of a repeat that is still running.
+    # The next run would skip the volumes of a retry that is still running.
     scheduled_at = judged.next_at - rules.jitter
     times = [at for each in repeats if (at := max(earliest, each.due_at)) <= scheduled_at - each.lasts]
     if not times or min(times) > now.replace(microsecond=0):

@@ -12,8 +12,6 @@ from cinderbank.policy.volume_selection import Child
 
 @dataclass(frozen=True, slots=True)
 class RpoVerdict:
-    """Whether a policy meets its RPO."""
-
     met: bool
     late: int
     """Number of volumes without a recent enough good backup."""
@@ -26,19 +24,18 @@ class RpoVerdict:
 
 
 def counted_from(volume: VolumeFacts, newest: Child | None, since: datetime) -> datetime:
-    """Returns the time from which the RPO of a volume counts."""
     return newest.point_at if newest is not None else max(since, volume.created_at or since)
 
 
 def judge_rpo(
     rpo: timedelta, volumes: Iterable[VolumeFacts], newest: Mapping[VolumeId, Child], now: datetime, since: datetime
 ) -> RpoVerdict | None:
-    """Returns None if no volume is selected. A volume without a backup is late once `rpo` has passed since the policy
-    (`since`) and the volume were created, so a new one is not late at once."""
+    """Check each volume against the RPO; return None if there are no volumes. Without a backup, a volume is late only
+    once `rpo` has passed since both the policy (`since`) and the volume were created."""
     starts = [(counted_from(each, newest.get(each.id), since), each) for each in volumes]
     if not starts:
         return None
-    in_time = [at + rpo for at, _ in starts if now - at <= rpo]
+    deadlines = [at + rpo for at, _ in starts if now - at <= rpo]
     _, worst = min(starts, key=lambda each: (each[0], each[1].id))
-    late, child = len(starts) - len(in_time), newest.get(worst.id)
-    return RpoVerdict(late == 0, late, worst, None if child is None else child.point_at, min(in_time, default=None))
+    late, child = len(starts) - len(deadlines), newest.get(worst.id)
+    return RpoVerdict(late == 0, late, worst, None if child is None else child.point_at, min(deadlines, default=None))

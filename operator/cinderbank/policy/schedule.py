@@ -58,25 +58,23 @@ _EARLIEST = datetime(1970, 1, 2, tzinfo=UTC)
 
 @dataclass(frozen=True, slots=True)
 class CronSchedule:
-    """A valid cron expression with its time zone; create it with `read_timetable`. All times are in UTC."""
+    """A valid cron expression with its time zone; create it with `parse_schedule`. All times are in UTC."""
 
     cron: str
     zone: ZoneInfo
 
     def next_after(self, after: datetime) -> datetime:
-        """Returns the first time later than `after`."""
         return next(self.times_after(after))
 
     def times_after(self, after: datetime) -> Iterator[datetime]:
-        """Yields all times later than `after`, in order and without end."""
+        """Yield all times later than `after`, in order and without end."""
         after = min(max(after, _EARLIEST), _LATEST).astimezone(UTC)
         if self.cron.split()[1] == "*":
             return self._every_hour(after)
         return self._named_hours(after)
 
     def latest(self, after: datetime, until: datetime) -> datetime | None:
-        """Returns the last time in (after, until]; None if there is none. Its cost does not depend on the length of the
-        interval."""
+        """Return the last scheduled time in (after, until], or None. A long interval takes no longer to search."""
         for window in _WINDOWS:
             start = max(after, until - window)
             found = None
@@ -92,14 +90,12 @@ class CronSchedule:
         last = after
         for wall in CronSim(self.cron, self._wall(after)):
             at = self._instant(wall)
-            if (
-                at > last
-            ):  # two skipped times give the same result, and the second 2:30 of a day is later than the first
+            if at > last:  # two skipped times give the same result, and a day's second 2:30 is later than its first
                 last = at
                 yield at
 
     def _every_hour(self, after: datetime) -> Iterator[datetime]:
-        """Yields every matching time, one UTC offset after the other."""
+        """Yield every matching time, one UTC offset after the other."""
         offset = self._offset(after)
         while True:
             for wall in CronSim(self.cron, (after + offset).replace(tzinfo=None)):
@@ -112,7 +108,7 @@ class CronSchedule:
                 after = at
 
     def _instant(self, wall: datetime) -> datetime:
-        """Returns the first time at which the clock shows `wall`, or the end of the gap that skips it."""
+        """Return the first time at which the clock shows `wall`, or the end of the gap that skips it."""
         at = wall.replace(tzinfo=self.zone, fold=0).astimezone(UTC)
         if self._wall(at) == wall:
             return at
@@ -120,7 +116,7 @@ class CronSchedule:
         return self._jump(min(at, earlier), max(at, earlier))
 
     def _jump(self, before: datetime, after: datetime) -> datetime:
-        """Returns the first second in (before, after] with the same offset as `after`."""
+        """Return the first second in (before, after] with the same offset as `after`."""
         low, high = int(before.timestamp()), int(after.timestamp())
         offset = self._offset(after)
         while high - low > 1:
@@ -140,19 +136,18 @@ class CronSchedule:
 
 @lru_cache(maxsize=1024)
 def read_timetable(cron: str, zone_name: str, field: str = "spec.schedule") -> CronSchedule:
-    """Parses a cron expression. Raises InvalidSpec (InvalidSchedule, UnknownTimeZone), also for an expression that
-    never matches."""
+    """Parse a cron expression. Raise InvalidSpec if it is malformed or never matches, or the time zone is unknown."""
     zone = _read_zone(zone_name)
-    plain = ALIASES.get(cron.strip().lower(), " ".join(cron.split()))
-    if len(cron) > LONGEST_CRON or not _FIELDS.fullmatch(plain):
+    expression = ALIASES.get(cron.strip().lower(), " ".join(cron.split()))
+    if len(cron) > LONGEST_CRON or not _FIELDS.fullmatch(expression):
         raise _wrong(field, cron, "it does not have five fields")
     try:
-        found = next(CronSim(plain, datetime(2024, 1, 1)), None)  # noqa: DTZ001 - of a wall clock
+        found = next(CronSim(expression, datetime(2024, 1, 1)), None)  # noqa: DTZ001 - of a wall clock
     except (CronSimError, ValueError, TypeError) as error:
         raise _wrong(field, cron, str(error)) from None
     if found is None:
         raise _wrong(field, cron, "this date does not exist")
-    return CronSchedule(plain, zone)
+    return CronSchedule(expression, zone)
 
 
 def _read_zone(name: str) -> ZoneInfo:
@@ -168,16 +163,16 @@ def _read_zone(name: str) -> ZoneInfo:
     )
 
 
-def _wrong(field: str, cron: str, why: str) -> InvalidSpec:
+def _wrong(field: str, cron: str, problem: str) -> InvalidSpec:
     return InvalidSpec(
-        f"{field} is {cron[:LONGEST_CRON]!r}: {why}; write minute, hour, day of month, month and"
+        f"{field} is {cron[:LONGEST_CRON]!r}: {problem}; write minute, hour, day of month, month and"
         " day of week, such as '30 2 * * *', or one of @hourly, @daily, @weekly, @monthly",
         reason="InvalidSchedule",
     )
 
 
 def jitter_of(uid: str, most: timedelta) -> timedelta:
-    """Returns a delay of whole seconds in [0, most). It is constant for a uid and evenly distributed over many."""
+    """Return a delay of whole seconds in [0, most). It is constant for a uid and evenly distributed over many."""
     seconds = int(most.total_seconds())
     if seconds <= 1:
         return timedelta()
@@ -187,12 +182,10 @@ def jitter_of(uid: str, most: timedelta) -> timedelta:
 
 @dataclass(frozen=True, slots=True)
 class Due:
-    """The result of a schedule since it was last evaluated."""
-
     at: datetime | None
     """The scheduled time to run now; None if no run is due."""
     missed: int
-    """Number of missed runs, at most MOST_MISSED; they are not made up for."""
+    """Number of missed runs, at most `MAX_MISSED_RUNS`; they are not made up for."""
     judged_until: datetime
     """All scheduled times up to this one were run, missed or suspended. Never decreases."""
     next_at: datetime
@@ -208,9 +201,9 @@ def due(
     deadline: timedelta | None = None,
     suspended: bool = False,
 ) -> Due:
-    """Evaluates a schedule. If several times have passed, only the last one is run, as one backup of now is as good as
-    five; the others are missed. So is the last one if it is later than `deadline`. Times during a suspension are
-    neither run nor missed."""
+    """Return the run that is due since the last evaluation (`judged_until`), and the number of missed runs. Of several
+    past times only the last is run, as all would back up the same data. It is missed too if it is overdue by more than
+    `deadline`. Times during a suspension are neither run nor missed."""
     last = timetable.latest(judged_until, now - jitter)
     if last is None:
         return Due(None, 0, judged_until, timetable.next_after(judged_until))
@@ -230,8 +223,7 @@ def due(
 # policy, volume and run. So after a restart the missing ones are created, and none twice.
 
 CLOCK_SLACK = timedelta(hours=1)
-"""A schedule is only evaluated up to now. If the status says that it was evaluated further ahead than this, the clock
-was wrong then."""
+"""If the status records an evaluation of the schedule further in the future than this, the clock was wrong then."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -254,7 +246,7 @@ class Run:
     """The scheduled time, without jitter; for a trigger the time when it was seen."""
     trigger: str | None = None
     repeat: bool | None = None
-    """True if it only repeats failed backups (retry.py)."""
+    """True if the run only retries failed backups (`policy.retry`)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -274,17 +266,15 @@ class RunMemory:
 
 @dataclass(frozen=True, slots=True)
 class Judged:
-    """Result of `judge_runs`."""
-
     memory: RunMemory
     began: bool
     """True if `memory` has a new run, which must be stored before anything is created."""
     missed: int
-    """Number of runs missed since the last tick."""
+    """Number of runs missed since the last reconciliation."""
     next_at: datetime
     """When the next scheduled run starts, including jitter."""
     ahead_until: datetime | None = None
-    """Set if the schedule had been evaluated up to this time, far ahead of now; it is evaluated from now on again."""
+    """Set if the schedule had been evaluated up to this time, far in the future. Evaluation restarts from now."""
 
 
 def judge_runs(
@@ -296,7 +286,7 @@ def judge_runs(
     *,
     selected: bool = True,
 ) -> Judged:
-    """Decides whether a run starts now. While a run is active no other one starts, and the schedule is evaluated again
+    """Decide whether a run starts now. While a run is active no other one starts, and the schedule is evaluated again
     when it is done. If no volume is `selected` none starts: a scheduled run is missed, and a trigger waits until there
     is a volume."""
     memory = _restored(rules, memory, children, created_at, now)
@@ -306,10 +296,10 @@ def judge_runs(
         # a time that is reached again creates nothing twice, as backups are named after their run
         until, ahead_until = now, until
         memory = replace(memory, judged_until=until)
-    given_up = False
+    is_abandoned = False
     if memory.run is not None and not selected and all(child.run_at != memory.run.at for child in children):
-        # its volumes disappeared before it had created a backup, so it must not count as done
-        given_up = not memory.run.repeat and (memory.run.trigger is None or memory.run.at == until)
+        # The run's volumes disappeared before it created a backup, so it must not count as done.
+        is_abandoned = not memory.run.repeat and (memory.run.trigger is None or memory.run.at == until)
         memory = replace(memory, run=None)
     if memory.run is not None:
         following = rules.timetable.next_after(until)
@@ -319,14 +309,14 @@ def judge_runs(
     )
     memory = replace(memory, judged_until=verdict.judged_until)
     next_at = verdict.next_at + rules.jitter
-    missed = verdict.missed + (verdict.at is not None and not selected) + given_up
+    missed = verdict.missed + (verdict.at is not None and not selected) + is_abandoned
     if missed:
         memory = replace(memory, missed=memory.missed + missed, last_missed_at=verdict.judged_until)
     if not selected:
         return Judged(memory, False, missed, next_at, ahead_until)
     run = None if verdict.at is None else Run(verdict.at)
     if rules.trigger and rules.trigger != memory.last_trigger:
-        # a backup of now also serves the schedule, and keeps the scheduled time and name
+        # One run serves both the trigger and a due schedule, and keeps the scheduled time and name.
         run = Run(now.replace(microsecond=0) if run is None else run.at, rules.trigger)
     if run is not None:
         memory = replace(memory, run=run, last_run_at=run.at, deleted_in_run=0, last_repeat_at=None)
@@ -336,7 +326,7 @@ def judge_runs(
 def _restored(
     rules: RunRules, memory: RunMemory, children: Sequence[Child], created_at: datetime, now: datetime
 ) -> RunMemory:
-    """Returns `memory` with missing values derived from the existing VolumeBackups, after the status was lost or the
+    """Return `memory` with missing values derived from the existing VolumeBackups, after the status was lost or the
     policy was created again. A changed schedule starts now and has missed nothing."""
     until = memory.judged_until
     if until is None:
@@ -371,15 +361,15 @@ MOST_AT_WORK = 10
 def plan_run(
     run: Run, selected: Iterable[VolumeId], children: Sequence[Child], concurrency: Concurrency = Concurrency.FORBID
 ) -> RunPlan:
-    made = {child.volume_id for child in children if child.run_at == run.at}
+    created = {child.volume_id for child in children if child.run_at == run.at}
     working = Counter(child.volume_id for child in children if child.state is ChildState.WORKING)
-    most = 1 if concurrency is Concurrency.FORBID else MOST_AT_WORK
-    at_work = {volume_id for volume_id, count in working.items() if count >= most}
-    todo = [volume_id for volume_id in selected if volume_id not in made]
-    return RunPlan(tuple(each for each in todo if each not in at_work), tuple(each for each in todo if each in at_work))
+    limit = 1 if concurrency is Concurrency.FORBID else MOST_AT_WORK
+    busy = {volume_id for volume_id, count in working.items() if count >= limit}
+    todo = [volume_id for volume_id in selected if volume_id not in created]
+    return RunPlan(tuple(each for each in todo if each not in busy), tuple(each for each in todo if each in busy))
 
 
 def ended(memory: RunMemory) -> RunMemory:
-    """Returns the memory after a run that has created all its backups."""
+    """Return the persisted state after the current run has created all its backups."""
     trigger = None if memory.run is None else memory.run.trigger
     return replace(memory, run=None, last_trigger=trigger or memory.last_trigger)

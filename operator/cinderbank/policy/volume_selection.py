@@ -21,8 +21,7 @@ from cinderbank.runs.intents import is_temporary
 # backups and drills are never selected, nor are volumes that are being created or deleted.
 
 MOST_CLAIMS = 5000
-"""Maximum number of PersistentVolumeClaims per selector. If there are more, the first by name are used and the status
-reports it."""
+"""If a selector matches more PVCs, the first by name are used and the status reports it."""
 
 PASSING_STATUSES = frozenset({"creating", "deleting", "error_deleting"})
 
@@ -32,7 +31,7 @@ class Pattern:
     """Matches volumes, or servers, by any of its fields. An empty one matches none."""
 
     ids: frozenset[str] = frozenset()
-    """For volumes also those of the selected PersistentVolumeClaims and servers."""
+    """For volumes, this includes the volume IDs of the selected PVCs and servers."""
     names: tuple[str, ...] = ()
     """Patterns: * matches any text, ? one character, [ab] one of the listed characters. Case-sensitive."""
     metadata: Mapping[str, str] = field(default_factory=dict)
@@ -48,13 +47,11 @@ class Pattern:
 
 @dataclass(frozen=True, slots=True)
 class Claimed:
-    """The volumes of the PersistentVolumeClaims that a pattern matches."""
-
     volumes: frozenset[VolumeId] = frozenset()
     cut: bool = False
-    """True if there are more than MOST_CLAIMS claims; `volumes` has those of the first."""
+    """True if more than `MAX_SELECTED_PVCS` PVCs match, so that `volumes` is truncated."""
     names: Mapping[VolumeId, str] = field(default_factory=dict)
-    """The claim of each volume, as namespace/name."""
+    """The PVC of each volume, as namespace/name."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,17 +59,17 @@ class Selection:
     volumes: tuple[VolumeFacts, ...]
     """Sorted by id."""
     absent: tuple[str, ...]
-    """Ids that the selector or a claim names and that do not exist in the project; sorted."""
+    """Ids that the selector or a PVC names and that do not exist in the project; sorted."""
     claims_cut: bool = False
     servers: tuple[ServerFacts, ...] = ()
     """The servers that selector.servers matches."""
     excluded: frozenset[VolumeId] = frozenset()
     """The volumes that `exclude` matches, and our temporary ones, which may be attached to a server that is a node."""
     unseen: Mapping[VolumeId, str] = field(default_factory=dict)
-    """Selected claims whose volumes the project does not have, by volume."""
+    """Selected PVCs whose volumes the project does not have, by volume."""
 
     def server_of(self, volume_id: VolumeId) -> ServerFacts | None:
-        """The first selected server that has this volume."""
+        """Return the first selected server that has this volume."""
         return next((each for each in self.servers if volume_id in each.volume_ids), None)
 
 
@@ -96,14 +93,14 @@ def select(
 
 
 def within(volumes: Iterable[VolumeFacts], most: int, known: Collection[VolumeId]) -> tuple[VolumeId, ...]:
-    """Returns the ids of at most `most` volumes. `known` volumes, which have backups already, come first, so that new
+    """Return the ids of at most `most` volumes. `known` volumes, which have backups already, come first, so that new
     volumes never displace them; then the first by id."""
     ids = sorted((each.id for each in volumes), key=lambda each: (each not in known, each))
     return tuple(sorted(ids[:most]))
 
 
 def protectable(volumes: Iterable[VolumeFacts]) -> frozenset[VolumeId]:
-    """Returns all volumes that a policy could select; the report of unprotected volumes is based on them."""
+    """Return all volumes that a policy could select; the report of unprotected volumes is based on them."""
     return frozenset(
         volume.id for volume in volumes if not is_temporary(volume) and volume.status not in PASSING_STATUSES
     )
@@ -123,7 +120,7 @@ TRIGGER_LABEL = "cinderbank.io/trigger"
 SELECTOR_LABEL = "cinderbank.io/selector"
 """A digest of the selector that chose the volume. It outlasts the status of the policy."""
 REPEAT_LABEL = "cinderbank.io/repeat"
-"""RUN-NUMBER: the run that this backup repeats, and for which time."""
+"""`RUN-NUMBER`: the run that this backup retries, and the number of the retry."""
 
 LONGEST_NAME = 63
 DRILL_SUFFIX = "-drill"
@@ -136,11 +133,11 @@ _VOLUME_PART = 13
 class ChildState(StrEnum):
     WORKING = "Working"
     GOOD = "Good"
-    """Completed; a drill got every byte back."""
+    """Completed. For a drill, the restored data matched the backup."""
     FAILED = "Failed"
     """Failed or Canceled: a backup has no data in the bank, and a drill says nothing about its backup."""
     DIFFERENT = "Different"
-    """A drill that got other bytes back. It is kept until a human deletes it."""
+    """A drill whose restored data differed from the backup. It is kept until a user deletes it."""
     LOST = "Lost"
     """Completed, but missing from the bank or damaged there. It does not count as a copy and is left alone."""
     LEAVING = "Leaving"
@@ -149,7 +146,7 @@ class ChildState(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Identity:
-    """What a volume is known as."""
+    """What identifies a volume across restores: the first volume of its lineage, its name and its PVC."""
 
     origin: str
     name: str = ""
@@ -157,7 +154,7 @@ class Identity:
     """namespace/name"""
 
     def is_called(self, other: Identity) -> bool:
-        """True if both have the same claim or, without claims, the same name."""
+        """Return True if both have the same PVC or, without PVCs, the same name."""
         return self.claim == other.claim and bool(self.claim or (self.name and self.name == other.name))
 
 
@@ -225,11 +222,11 @@ class Child:
     selector: str = ""
     """Value of SELECTOR_LABEL; empty for a backup of an earlier release."""
     is_adopted: bool = False
-    """True if it stands for a backup that it found in the bank."""
+    """True if the VolumeBackup was created for a backup that already existed in the bank."""
     project: str = ""
     """The OpenStack project in which it found its volume; empty if that is not known."""
     left_kinds: tuple[str, ...] = field(default=(), kw_only=True)
-    """Which of snapshot and volume its clean-up keeps failing to delete."""
+    """The kinds of resources (`snapshot`, `volume`) that its clean-up keeps failing to delete."""
     created_at: datetime | None = field(default=None, compare=False)
     run_size: int = field(default=0, kw_only=True)
     run_number: int = field(default=0, kw_only=True)
@@ -239,18 +236,18 @@ class Child:
 
     @property
     def first_run_at(self) -> datetime:
-        """Its run, or the one that it repeats."""
+        """Return the time of the backup's run or, for a retry, of the original run."""
         return self.run_at if self.attempt is None else self.attempt.run_at
 
 
 CREATED_ANNOTATION = "cinderbank.io/created-for-run-at"
-"""On a backup that a policy creates long after the time of its run: when it did, as a `run_label`."""
+"""The creation time, as a `run_label`, of a backup that a policy creates long after the time of its run."""
 
 
 def run_number(children: Collection[Child], run_at: datetime) -> int:
-    """Returns the number that the backups of this run have, or else the next one."""
-    own = (each.run_number for each in children if each.first_run_at == run_at)
-    return max(own, default=max((each.run_number for each in children), default=0) + 1)
+    """Return the number that the backups of this run have, or else the next one."""
+    numbers = (each.run_number for each in children if each.first_run_at == run_at)
+    return max(numbers, default=max((each.run_number for each in children), default=0) + 1)
 
 
 def run_label(at: datetime) -> str:
@@ -267,37 +264,37 @@ def read_run_label(text: str) -> datetime | None:
 
 
 def child_name(policy: str, volume_id: VolumeId, run_at: datetime) -> str:
-    """Returns the name of a child: a DNS label of at most 63 characters, different for each policy, volume and run."""
-    tail = f"-{volume_id[:_VOLUME_PART].lower()}-{run_label(run_at)}"
-    room = LONGEST_NAME - len(tail)
-    if len(policy) <= room and _LABEL.fullmatch(policy):
-        return policy + tail
+    """Return the name of a child: a DNS label of at most 63 characters, different for each policy, volume and run."""
+    suffix = f"-{volume_id[:_VOLUME_PART].lower()}-{run_label(run_at)}"
+    max_length = LONGEST_NAME - len(suffix)
+    if len(policy) <= max_length and _LABEL.fullmatch(policy):
+        return policy + suffix
     digest = blake2b(policy.encode(), digest_size=5).hexdigest()
-    plain = re.sub("[^a-z0-9-]", "-", policy.lower())[: room - len(digest) - 1].strip("-") or "p"
-    return f"{plain}-{digest}{tail}"
+    prefix = re.sub("[^a-z0-9-]", "-", policy.lower())[: max_length - len(digest) - 1].strip("-") or "p"
+    return f"{prefix}-{digest}{suffix}"
 
 
 def drill_name(backup: str) -> str:
-    """Returns the name of the drill of a VolumeBackup: at most 63 characters, and different for each backup."""
-    room = LONGEST_NAME - len(DRILL_SUFFIX)
-    if len(backup) <= room:
+    """Return the name of the drill of a VolumeBackup: at most 63 characters, and different for each backup."""
+    max_length = LONGEST_NAME - len(DRILL_SUFFIX)
+    if len(backup) <= max_length:
         return backup + DRILL_SUFFIX
     digest = blake2b(backup.encode(), digest_size=5).hexdigest()
-    return f"{backup[: room - len(digest) - 1].rstrip('-')}-{digest}{DRILL_SUFFIX}"
+    return f"{backup[: max_length - len(digest) - 1].rstrip('-')}-{digest}{DRILL_SUFFIX}"
 
 
 def trigger_digest(trigger: str) -> str:
-    """Returns a valid value of a label for any text."""
+    """Return a digest of the trigger that is a valid label value."""
     return blake2b(trigger.encode(), digest_size=8).hexdigest()
 
 
 def labels_of(policy: str, volume_id: VolumeId, run_at: datetime) -> dict[str, str]:
-    """Returns the labels that prove, together with its name, whose child an object is."""
+    """Return the labels that prove, together with its name, whose child an object is."""
     return {POLICY_LABEL: policy, VOLUME_LABEL: volume_id.lower(), RUN_LABEL: run_label(run_at)}
 
 
 def is_child(name: str, labels: Mapping[str, str], *, drill: bool = False) -> bool:
-    """True if a policy has created the VolumeBackup, or the drill, with this name and these labels."""
+    """Return True if a policy has created the VolumeBackup, or the drill, with this name and these labels."""
     policy, volume_id = labels.get(POLICY_LABEL, ""), labels.get(VOLUME_LABEL, "")
     run_at = read_run_label(labels.get(RUN_LABEL, ""))
     if not policy or not volume_id or run_at is None:
@@ -311,8 +308,7 @@ _FLUX = re.compile(r"[a-z.]*\.toolkit\.fluxcd\.io/.*")
 
 
 def is_foreign_label(key: str) -> bool:
-    """True for our own labels and for those with which Argo CD and Flux find the objects that they may prune. A
-    template must not set them."""
+    """Return True for labels that a template must not set: ours, and those by which Argo CD and Flux prune objects."""
     return key.startswith(FOREIGN) or _FLUX.fullmatch(key) is not None
 
 
@@ -321,7 +317,7 @@ def last_by_volume(children: Iterable[Child]) -> dict[VolumeId, Child]:
 
 
 def newest_good(children: Iterable[Child]) -> dict[VolumeId, Child]:
-    """Returns the good backup of each volume with the newest recovery point."""
+    """Return the good backup of each volume with the newest recovery point."""
     found: dict[VolumeId, Child] = {}
     for child in children:
         if child.state is ChildState.GOOD:

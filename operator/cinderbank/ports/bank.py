@@ -23,8 +23,7 @@ from cinderbank.ports.cloud import Secret
 
 @dataclass(frozen=True, slots=True)
 class BackupDescription:
-    """What the manifest says about the backup and its volume. The values were read from Cinder when the backup was made.
-    A reader must not trust them."""
+    """A manifest's untrusted description of a backup and its volume, as read from Cinder at the time of the backup."""
 
     backup_id: BackupId
     volume_id: VolumeId
@@ -51,7 +50,7 @@ class BackupDescription:
     data_bytes: int | None = None
     """Bytes of the volume in those 1/64 parts of chunks that are not all zeros. A restore has to move these."""
     transport: str | None = None
-    """How the data went through Glance: Raw or Vdi. None if it was read from a device."""
+    """The image format in which the data went through Glance: Raw or Vdi. None with other transports."""
     content_format: str | None = None
     """The disk image format that the volume's own bytes look like (qcow2, vmdk, luks, ...), if any."""
     encryption: VolumeEncryption | None = None
@@ -61,7 +60,7 @@ class BackupDescription:
 
 
 def source_of(found: BackupDescription) -> VolumeFacts:
-    """The backed-up volume, as it was then. Its status is empty."""
+    """Return the backed-up volume as it was at the time of the backup, with an empty status."""
     return VolumeFacts(
         id=found.volume_id,
         name=found.volume_name,
@@ -80,114 +79,106 @@ def source_of(found: BackupDescription) -> VolumeFacts:
 
 @dataclass(frozen=True, slots=True)
 class Made:
-    """A backup of our site, and what it says about the VolumeBackup that made it. A reader must not trust it."""
+    """A backup of this site, with its untrusted record of the VolumeBackup that created it."""
 
     backup_id: BackupId
     volume_id: VolumeId
     begun_at: datetime
     snapshot_at: datetime
     name: str = ""
-    """Of the object, or of the backup if it is not `is_tagged`. Empty if the manifest cannot be read."""
+    """Name of the VolumeBackup, or of the backup unless `is_tagged`. Empty if the manifest cannot be read."""
     is_tagged: bool = False
-    """False if an earlier release made it, or no operator."""
+    """Whether the tags name a VolumeBackup. False for a backup made by an earlier release or without an operator."""
     namespace: str = ""
-    """Of the object; empty if it is not known."""
+    """Namespace of the VolumeBackup, or empty if unknown."""
     namespace_uid: str = ""
     run: str = ""
     """The value of `lineage.RUN_TAG`."""
     volume_name: str = ""
     claim: str = ""
-    """namespace/name"""
+    """NAMESPACE/NAME of the backed-up PVC."""
 
 
 class Bank(Protocol):
     """One bank: a prefix in a bucket.
 
-    Every method MAY raise Unavailable (reason BankUnavailable or BucketNotFound), StoreFull when it writes, AuthRefused,
-    Forbidden (reason BankAccessDenied), DataCorrupt (an object does not have the bank's format), and InvalidSpec (this is
-    another bank than before, or its format is too new).
+    Every method may raise Unavailable (reason BankUnavailable or BucketNotFound), StoreFull when it writes,
+    AuthRefused, Forbidden (reason BankAccessDenied), DataCorrupt (an object does not have the bank's format), and
+    InvalidSpec (this is another bank than before, or its format is too new).
 
     `site` is the site that wrote the backup. Ids are checked before they become part of a key.
     """
 
     def observe(self, site: str, backup_id: BackupId) -> BankFacts:
-        """What the bank holds of this backup. Idempotent read."""
+        """Return the state of this backup in the bank. Read-only."""
 
     def previous(self, site: str, volume_id: VolumeId) -> BackupDescription | None:
-        """The newest backup of this volume at this site that is sealed, not deleted and readable. None if there is none.
-        Idempotent read."""
+        """Return this site's newest committed, undeleted and readable backup of the volume, or None. Read-only."""
 
     def keeps_secrets(self) -> bool:
-        """True if the bank encrypts what it stores, so that it may hold the key of a volume."""
+        """Return whether the bank encrypts what it stores, so that it may hold the key of a volume."""
 
     def escrowed_key(self, site: str, backup_id: BackupId) -> Secret:
-        """The key of the encrypted volume that this sealed backup was made of. Idempotent read. Raises SourceGone
+        """Return the volume's encryption key that is stored with this committed backup. Read-only. Raise SourceGone
         (BackupNotFound, or EncryptionKeyNotFound if the backup has no key)."""
 
     def open_session(self, site: str, backup_id: BackupId, volume_id: VolumeId, *, incremental: bool = True) -> None:
-        """Write the session's intent (step W1 of docs/bank-format.md). It MUST exist before any chunk is written. Idempotent
-        until the session ends.
+        """Write the session's intent, which must exist before any chunk is written (rule W1 in docs/bank-format.md).
 
-        With `incremental` it pins the newest usable backup of this volume at this site, whose unchanged chunks the new
-        one then shares. An intent that exists already is not changed.
+        With `incremental`, pin this site's newest usable backup of the volume, whose unchanged chunks are then reused.
+        An existing intent is not changed. Idempotent until the session ends.
         """
 
     def seal(self, site: str, backup_id: BackupId, volume_id: VolumeId) -> str:
-        """Commit a session whose manifest exists (steps W5 to W7). Returns `sha256:<hex>` of the manifest.
+        """Commit a session whose manifest exists (rules W5 to W7). Return `sha256:<hex>` of the manifest.
 
-        Idempotent: a seal that exists already and names the same manifest counts as success. Raises SourceGone (reason
-        SessionBroken) if neither the intent nor a seal exists.
+        Idempotent: an existing commit record that names the same manifest counts as success. Raise SourceGone
+        (SessionBroken) if neither the intent nor a commit record exists.
         """
 
     def discard(self, site: str, backup_id: BackupId) -> bool:
-        """Delete the intent, chunks, index parts and manifest of a session that is NOT sealed. Each call does a bounded
-        amount of work.
+        """Delete the intent, chunks, index parts and manifest of an uncommitted session. Idempotent.
 
-        Returns true if nothing is left, false if the caller should call again. Idempotent. Raises BrokenInvariant for a
-        sealed backup.
+        Each call does a bounded amount of work. Return True if done, or False if the caller should call again. Raise
+        BrokenInvariant for a committed backup.
         """
 
     def delete(self, site: str, backup_id: BackupId) -> bool:
-        """Write the tombstone of a sealed backup, then free the chunks that no other backup uses. If there are many, the
-        next collection frees them. Each call does a bounded amount of work.
+        """Write the tombstone of a committed backup, then delete the chunks that no other backup uses. Idempotent.
 
-        Returns true if done, false if the caller should call again. Idempotent; true for an unknown backup.
+        If there are many, the next garbage collection deletes them. Each call does a bounded amount of work. Return
+        True if done or if the backup is unknown, or False if the caller should call again.
         """
 
     def find(
         self, backup_id: BackupId, site: str | None = None, volume_id: VolumeId | None = None
     ) -> BackupDescription | None:
-        """The sealed backup with this id, site and volume that is not deleted. None if there is none.
-
-        Without `site` all sites are searched. Raises SourceGone (BackupAmbiguous) if several sites have a backup with
-        this id, readable or not.
-        """
+        """Return the committed, undeleted backup with this ID, site and volume, or None. Without `site`, search all
+        sites, and raise SourceGone (BackupAmbiguous) if several have a backup with this ID, readable or not."""
 
     def select(self, selector: BackupSelector) -> Selection:
-        """The newest backup that matches the selector. All matches must be of one volume, or of those that restores
-        have made of it.
+        """Find the newest backup that matches the selector. All matches must belong to one lineage of volumes.
 
-        Requests and memory are bounded, whatever the size of the bank. The result names the newer backups that
-        were passed over. Raises InvalidSpec if a key would open one of them. Idempotent read.
+        Requests and memory are bounded, whatever the size of the bank. The result names the newer backups that were
+        skipped. Raise InvalidSpec if one of them only lacks its encryption key. Read-only.
         """
 
     def doubt_about(self, claim: tuple[str, str], bank_id: str) -> str:
-        """Why the bank has, or may have, a backup of the claim with this namespace and name. Empty only if it has the id
-        `bank_id`, and every volume of every site is known not to have had the claim. Idempotent read."""
+        """Return why the bank has or may have a backup of the PVC `claim` (namespace, name). Read-only. Return "" only
+        if the bank has the ID `bank_id` and it is proven that no volume of any site belonged to the PVC."""
 
     def damaged_backups(self) -> frozenset[tuple[str, BackupId]]:
-        """Site and id of each backup that is reported as damaged. Raises the error of a report that cannot be read."""
+        """Return the site and ID of each backup that is reported as damaged. Raise if a report cannot be read."""
 
     def find_chunks(self, site: str, backup_id: BackupId) -> ChunksFound:
-        """Whether the chunks of this backup exist: one LIST request for a thousand of them, up to a limit. Idempotent read.
-        Raises SourceGone (BackupNotFound)."""
+        """Check whether the chunks of this backup exist, with one LIST request per thousand, up to a limit. Read-only.
+        Raise SourceGone (BackupNotFound) if the backup does not exist."""
 
     def report_difference(self, site: str, backup_id: BackupId, volume_id: VolumeId, drill: str) -> bool:
-        """Report this backup as damaged: a restore drill read other bytes back. `drill` is the uid of its
-        VolumeRestore.
+        """Report this backup as damaged because a drill read back other data. `drill` is the VolumeRestore's UID.
 
-                The report counts at this site, and at every site if this one wrote the backup, until a full check finds the
-                backup intact. Returns false if the bank is ReadOnly and nothing was reported. Idempotent.
+        The report counts at this site, and at every site if this one wrote the backup, until a full check finds the
+        backup intact. Return False if the bank is ReadOnly and nothing was reported. Idempotent.
         """
 
     def pin(self, site: str, backup_id: BackupId, reader: str) -> None:
@@ -211,7 +202,7 @@ class Choice:
     """Which backups to list. An empty set means all."""
 
     limit: int
-    """How many backups at most. The newest are taken."""
+    """Maximum number of backups. The newest are listed."""
     sites: frozenset[str] = frozenset()
     volume_ids: frozenset[VolumeId] = frozenset()
     since: datetime | None = None
@@ -223,13 +214,13 @@ class Newest:
     """The newest backups of a bank."""
 
     keys: tuple[PointKey, ...]
-    """Newest first. Backups whose id claims a time in the future come last."""
+    """Newest first. Backups whose ID has a time in the future come last."""
     backups: int
     """Number of all backups, without those that the caller excluded."""
     passed: frozenset[PointKey]
-    """Those of the excluded backups that still exist."""
+    """The backups that the caller excluded and that still exist."""
     of_volumes: tuple[tuple[PointKey, ...], ...] = ()
-    """The few newest backups of each volume, whatever the limit. Both in the order of `keys`."""
+    """The newest few backups of each volume, regardless of the limit. Volumes and backups are sorted like `keys`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -245,7 +236,7 @@ class Described:
 
 @dataclass(frozen=True, slots=True)
 class Unreadable:
-    """A sealed backup that cannot be read here."""
+    """A committed backup that cannot be read here."""
 
     reason: str
     message: str

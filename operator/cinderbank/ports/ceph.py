@@ -12,7 +12,7 @@ CEPH_NOT_ALLOWED = "CephNotAllowed"
 CEPH_UNUSABLE = "CephUnusable"
 """The libraries, the key or the image do not allow the transfer."""
 CEPH_UNAVAILABLE = "CephUnavailable"
-"""Ceph has not answered in time, or has reported an I/O error."""
+"""Ceph has not responded in time, or has reported an I/O error."""
 CHANGE_MISSED = "ChangeMissed"
 """The data of an object has changed although its stamp has not."""
 
@@ -22,7 +22,7 @@ class CephAccess:
     """One Ceph cluster, and one key for it."""
 
     name: str
-    """For messages."""
+    """The name of the cluster in messages."""
     conf: str = field(repr=False)
     """The text of ceph.conf."""
     client: str
@@ -36,12 +36,12 @@ class CephAccess:
 
 CephKeys = Callable[[bool], tuple[CephAccess, ...]]
 """Returns the clusters that may have the volumes of one project, with keys that can write if the argument is true.
-Raises CinderbankError if there is none, or if the answers of the project's Cinder must not be trusted."""
+Raises CinderbankError if there is none, or if the responses of the project's Cinder must not be trusted."""
 
 
 @dataclass(frozen=True, slots=True)
 class RbdVolume:
-    """A volume or its snapshot. Both ids MUST come from Cinder's answer in this reconciliation, never from a status."""
+    """A volume or its snapshot. Both IDs must come from Cinder in this reconciliation, never from a status."""
 
     volume_id: VolumeId
     size_bytes: int

@@ -10,9 +10,9 @@ from cinderbank.facts import BackupId
 
 class Clock(Protocol):
     def now(self) -> datetime:
-        """The present time in UTC, with a time zone."""
+        """Return the current time in UTC, with a time zone."""
 
 
 class Identities(Protocol):
     def mint_backup_id(self) -> BackupId:
-        """A new ULID."""
+        """Return a new ULID."""

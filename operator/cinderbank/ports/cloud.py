@@ -25,16 +25,14 @@ from cinderbank.facts import (
     VolumeTypeFacts,
 )
 
-# Cinder.
-
 
 class Cinder(Protocol):
     """The volumes and snapshots of one project in Cinder.
 
-    Every method MAY raise Unavailable, AuthRefused and Forbidden. Reads are idempotent.
+    Every method may raise Unavailable, AuthRefused and Forbidden. Reads are idempotent.
 
-    Creates are not idempotent, because Cinder has no idempotency token. The caller MUST have recorded an intent, and MUST
-    look for the resource by its tag before it calls again. If the answer was lost, creates raise OutcomeUnknown.
+    Creates are not idempotent, because Cinder has no idempotency token. The caller must have recorded an intent, and
+    must look for the resource by its tag before it calls again. If the response was lost, creates raise OutcomeUnknown.
 
     Deletes are idempotent and asynchronous. 404 counts as success, the resource is gone once a later read does not find
     it, and a busy resource raises Conflict.
@@ -45,32 +43,30 @@ class Cinder(Protocol):
     """
 
     def find_volume(self, volume_id: VolumeId) -> VolumeFacts | None:
-        """The volume, or None if this project has no volume with that id (404)."""
+        """Return the volume, or None if this project has no volume with that id (404)."""
 
     def volumes_named(self, name: str) -> Sequence[VolumeFacts]:
-        """All volumes of this project with exactly this name."""
+        """Return all volumes of this project with exactly this name."""
 
     def volumes(self) -> Sequence[VolumeFacts]:
-        """All volumes of this project, oldest first."""
+        """Return all volumes of this project, oldest first."""
 
     def volumes_tagged(self, key: str, value: str) -> Sequence[VolumeFacts]:
-        """All volumes with metadata {key: value}, oldest first. The result is exact even if the server ignores the
-        filter."""
+        """Return the volumes with this metadata entry, oldest first, even if the server ignores the filter."""
 
     def find_snapshot(self, snapshot_id: SnapshotId) -> SnapshotFacts | None:
-        """The snapshot, or None if this project has no snapshot with that id (404)."""
+        """Return the snapshot, or None if this project has no snapshot with that id (404)."""
 
     def snapshots_tagged(self, key: str, value: str) -> Sequence[SnapshotFacts]:
-        """All snapshots with metadata {key: value}, oldest first."""
+        """Return all snapshots with metadata {key: value}, oldest first."""
 
     def volume_encryption(self, volume_id: VolumeId) -> VolumeEncryption | None:
-        """How this volume is encrypted. None if it is not encrypted or does not exist."""
+        """Return how this volume is encrypted, or None if it is not encrypted or does not exist."""
 
     def create_snapshot(
         self, volume_id: VolumeId, *, name: str, description: str, metadata: Mapping[str, str]
     ) -> SnapshotFacts:
-        """Take a snapshot of a volume, attached or not (force). Also raises OverQuota, Conflict (volume busy),
-        SourceGone."""
+        """Snapshot a volume, even if attached. Also raises OverQuota, Conflict (volume busy), SourceGone."""
 
     def create_volume_from_snapshot(
         self, snapshot: SnapshotFacts, *, name: str, description: str, metadata: Mapping[str, str]
@@ -108,7 +104,7 @@ class Cinder(Protocol):
         """Offer an `available` volume to another project. It becomes `awaiting-transfer`. Also raises Conflict."""
 
     def accept_volume(self, offer: VolumeOffer) -> None:
-        """Make the offered volume one of this project, and `available`. Also raises OverQuota, SourceGone."""
+        """Move the offered volume into this project, where it is `available`. Also raises OverQuota, SourceGone."""
 
     def withdraw_offer(self, volume_id: VolumeId) -> None:
         """Make an offered volume `available` again. Raises Conflict if there is no offer."""
@@ -121,7 +117,7 @@ class Cinder(Protocol):
         """
 
     def set_bootable(self, volume_id: VolumeId, bootable: bool) -> None:
-        """Idempotent. Cinder makes every volume from an image bootable, so data volumes need this."""
+        """Set the bootable flag. Idempotent. Data volumes need this, as Cinder sets it on all volumes from images."""
 
     def delete_image_metadata(self, volume_id: VolumeId, keys: Sequence[str]) -> None:
         """Remove keys from the volume's image metadata. Keys that do not exist are ignored."""
@@ -135,52 +131,48 @@ class Cinder(Protocol):
     def delete_volume(self, volume_id: VolumeId) -> None: ...
 
     def messages(self, resource_id: str, *, since: datetime) -> Sequence[UserMessage]:
-        """User messages about one resource, newest first. Empty if this cloud has no user messages."""
+        """Return the user messages about one resource, newest first. Empty if this cloud has no user messages."""
 
     def volume_types(self) -> Sequence[VolumeTypeFacts]:
-        """The volume types that this project may use, sorted by name."""
+        """Return the volume types that this project may use, sorted by name."""
 
     def availability_zones(self) -> Sequence[str] | None:
-        """Names of the availability zones for volumes, sorted. None if the cloud does not list them."""
+        """Return the sorted names of the availability zones for volumes, or None if the cloud does not list them."""
 
     def quota_left(self) -> QuotaLeft | None:
-        """How much volume quota the project has left. None if the cloud does not say."""
+        """Return the project's free volume quota, or None if the cloud does not report it."""
 
 
 class Devices(Protocol):
-    """The claim and the PersistentVolume by which the job of one object gets a volume as a block device."""
+    """The PVC and the PersistentVolume by which the job of one object gets a volume as a block device."""
 
     @property
     def other_project(self) -> str | None:
         """The project of the cluster's nodes, if it is not that of the object's volumes."""
 
     def cinder(self) -> Cinder:
-        """The volumes of the project of the nodes."""
+        """Return the Cinder client for the project of the cluster's nodes."""
 
     def check(self, zone: str | None) -> None:
-        """Raises why a volume of this availability zone cannot be attached: Retryable if that is not known."""
+        """Raise an error if a volume of this availability zone cannot be attached, or Retryable if that is unknown."""
 
     def observe(self) -> DeviceFacts | None:
-        """None if neither exists."""
+        """Return the state of the PVC and the PersistentVolume, or None if neither exists."""
 
     def create(self, volume: VolumeFacts) -> None:
-        """Create both. Raises Conflict if one exists, and Permanent if they are refused."""
+        """Create the PVC and the PersistentVolume. Raise Conflict if one exists, and Permanent if they are refused."""
 
     def delete(self) -> None:
-        """Idempotent. They stay while a Pod uses the volume or it is attached. The volume is never deleted."""
-
-
-# Glance: images, and their data.
+        """Delete the PVC and the PersistentVolume, but never the Cinder volume. Idempotent. Both objects remain while a
+        Pod uses the volume or it is attached."""
 
 
 class Glance(Protocol):
-    """The images of one project in Glance. Errors and idempotency are as in ports.Cinder."""
+    """The images of one project in Glance. Errors and idempotency are as in `Cinder`."""
 
     def images_named(self, name: str) -> Sequence[ImageFacts]:
-        """All images that this project owns and that have exactly this name, oldest first.
-
-        The name serves as the tag, because os-volume_upload_image accepts neither properties nor tags.
-        """
+        """Return the images that this project owns and that have exactly this name, oldest first. The name serves as
+        the tag, because os-volume_upload_image accepts neither properties nor tags."""
 
     def create_image(self, *, name: str, disk_format: str, encryption_key_id: str | None = None) -> ImageFacts:
         """Create a private `queued` image without data. It has none of the SDK's own properties (owner_specified.*).
@@ -197,8 +189,8 @@ class Glance(Protocol):
 class Body(Protocol):
     """A request body that can be sent more than once.
 
-    keystoneauth answers a 401 by sending the same object again. A generator would be exhausted by then, and Glance would
-    create an active image of 0 bytes.
+    keystoneauth handles a 401 by sending the same object again. A generator would be exhausted by then, and Glance
+    would create an active image of 0 bytes.
     """
 
     def __len__(self) -> int: ...
@@ -207,16 +199,16 @@ class Body(Protocol):
 
 
 class ImageData(Protocol):
-    """The data of the images of one project. The connection has a new token. Errors are as in ports.Cinder."""
+    """The data of the images of one project. The connection has a new token. Errors are as in `Cinder`."""
 
     def show(self, image_id: ImageId) -> ImageFacts:
-        """Also raises SourceGone."""
+        """Return the image's properties. Raise SourceGone if it does not exist."""
 
     def download(
         self, image_id: ImageId, size_bytes: int, block_bytes: int = ...
     ) -> AbstractContextManager[Iterator[bytes]]:
-        """The image's data in blocks of `block_bytes`. Blocks may be shorter at the end, and where a broken connection was
-        resumed. The caller still has to count and hash them.
+        """Stream the image's data in blocks of `block_bytes`. Blocks may be shorter at the end, and where a broken
+        connection was resumed. The caller still has to count and hash them.
 
         A broken connection is resumed at the same position if Glance's store supports it (206 with exactly the requested
         range). Otherwise the error is raised. Raises DataCorrupt if Glance announces another length or has no data (204).
@@ -228,16 +220,17 @@ class ImageData(Protocol):
 
 
 class Nova(Protocol):
-    """The servers of one project. Errors are as in ports.Cinder, and InvalidSpec (ComputeNotFound) without Nova."""
+    """The servers of one project. Errors are as in `Cinder`, and InvalidSpec (ComputeNotFound) without Nova."""
 
     def find_server(self, server_id: str) -> ServerFacts | None:
-        """The server, or None (404). An administrator also finds those of other projects: see its `project_id`."""
+        """Return the server, or None (404). An administrator also finds those of other projects: see `project_id`."""
 
     def servers(self) -> Sequence[ServerFacts]:
-        """All servers of this project, sorted by name."""
+        """Return all servers of this project, sorted by name."""
 
     def attachment(self, server_id: str, volume_id: VolumeId, set_id: str) -> Attachment | None:
-        """None if the server does not exist or does not have the volume. `set_id` goes into its description."""
+        """Return how the volume is attached to the server, or None if it is not or the server does not exist. `set_id`
+        becomes part of `Attachment.whole_server`."""
 
 
 # The key manager (Barbican).
@@ -262,20 +255,21 @@ class Secret:
 class KeyManager(Protocol):
     """The secrets of one project in the key manager.
 
-    Errors are as in ports.Cinder, and InvalidSpec (KeyManagerNotFound) if the cloud's catalogue has no key manager. No
-    message repeats a payload, or an answer that may quote one.
+    Errors are as in `Cinder`, and InvalidSpec (KeyManagerNotFound) if the cloud's catalogue has no key manager. No
+    message repeats a payload, or a response that may quote one.
     """
 
     def read_secret(self, secret_id: str) -> Secret:
-        """The secret with its payload. Idempotent. Also raises SourceGone (EncryptionKeyNotFound), Forbidden
+        """Return the secret with its payload. Idempotent. Also raises SourceGone (EncryptionKeyNotFound), Forbidden
         (EncryptionKeyForbidden), and Unsupported (EncryptionKeyUnsupported) for a secret of another type."""
 
     def marked_secrets(self, mark: str) -> Sequence[str]:
-        """Ids of the secrets of this project that `create_secret` created with this mark, oldest first. When Cinder copies a
-        secret, the copy does not carry the mark."""
+        """Return the IDs of this project's secrets that `create_secret` created with this mark, oldest first. When
+        Cinder copies a secret, the copy does not carry the mark."""
 
     def create_secret(self, mark: str, secret: Secret) -> str:
-        """Returns the id. Not idempotent. Raises OutcomeUnknown if the answer was lost, and Forbidden (EncryptionKeyForbidden)."""
+        """Store the secret with a mark by which `marked_secrets` finds it, and return its ID. Not idempotent. Raise
+        OutcomeUnknown if the response was lost, and Forbidden (EncryptionKeyForbidden)."""
 
     def delete_secret(self, secret_id: str) -> None:
-        """The secret is gone when this returns. 404 counts as success."""
+        """Delete the secret synchronously. 404 counts as success."""

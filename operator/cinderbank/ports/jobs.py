@@ -1,7 +1,7 @@
 """The interface to jobs: long-running work on a bank, outside of the operator's process.
 
-A job is a transfer, a check or a collection. Requests and results can be written as JSON, so a job may run anywhere:
-cinderbank.jobs has the job file, the events and the runner.
+A job is a transfer, a check or a garbage collection. Requests and results can be written as JSON, so a job may run
+anywhere: cinderbank.jobs has the job file, the events and the runner.
 """
 
 from __future__ import annotations
@@ -27,8 +27,7 @@ from cinderbank.ports.ceph import RbdVolume
 
 @dataclass(frozen=True, slots=True)
 class BackupTransfer:
-    """Copy a Glance image, a device or an RBD snapshot into the bank as chunks, index parts and manifest. The operator writes the seal
-    afterwards."""
+    """Store an image, device or RBD snapshot as chunks, index parts and manifest. The operator commits afterwards."""
 
     site: str
     backup_id: BackupId
@@ -36,7 +35,7 @@ class BackupTransfer:
     """1, 2, ... It is part of every chunk's key, so that no key is written twice."""
     image: ImageFacts | Device | RbdVolume
     size_bytes: int
-    """Size of the volume. The image MUST have exactly this size. A device that is a little larger is stored whole."""
+    """Size of the volume. An image must have exactly this size. A slightly larger device is stored in full."""
     source: VolumeFacts
     backup_name: str
     description: str
@@ -73,11 +72,11 @@ class UpdateTransfer:
     """The backup that was last written to the volume."""
     base_hash: str = ""
     stamp: str = ""
-    """`Updated.stamp` of that write."""
+    """`StandbyUpdateResult.stamp` of the last write."""
     is_untouched: bool = False
     """True if Cinder's record shows no attachment since that write. A stamp takes precedence."""
     sample: int | None = None
-    """Selects the unchanged chunks that are compared. None for none."""
+    """Selects the sample of unchanged chunks that is compared. None disables sampling."""
     kind: Literal["update"] = "update"
 
     @property
@@ -94,14 +93,13 @@ class CompareTransfer:
     target: ImageId | Device | RbdVolume
     size_bytes: int
     volume_bytes: int
-    """Size of the scratch volume's disk. The image MUST be of a disk of this size. Data behind the end of the backup is not
-    compared."""
+    """Size of the scratch volume, which the image's disk must have. Data beyond the backup's end is not compared."""
     kind: Literal["compare"] = "compare"
 
 
 @dataclass(frozen=True, slots=True)
 class CopyTransfer:
-    """Copy a sealed backup into another bank, and seal the copy. It needs no cloud."""
+    """Copy a committed backup into another bank, and commit the copy. It needs no cloud."""
 
     site: str
     """The site that wrote the backup. Its copy belongs to the same site."""
@@ -109,7 +107,7 @@ class CopyTransfer:
     copy_id: BackupId
     """Id of the copy. The same as backup_id, unless the other bank had a session with that id that has ended."""
     size_bytes: int
-    """Size of the volume. The backup MUST have exactly this size."""
+    """Size of the volume. The backup must have exactly this size."""
     allow_plain: bool = False
     """True if an encrypted backup may be written into a bank that does not encrypt."""
     kind: Literal["copy"] = "copy"
@@ -119,13 +117,13 @@ Transfer = BackupTransfer | RestoreTransfer | UpdateTransfer | CompareTransfer |
 
 
 def volume_in(request: object) -> Device | RbdVolume | None:
-    """The volume that a job accesses directly, if any. Such a job needs no credentials of the cloud."""
+    """Return the volume that a job accesses directly, or None. Such a job needs no cloud credentials."""
     found = getattr(request, "image" if isinstance(request, BackupTransfer) else "target", None)
     return found if isinstance(found, Device | RbdVolume) else None
 
 
 def device_in(request: object) -> Device | None:
-    """The device that a job works on, if any."""
+    """Return the block device that a job works on, or None."""
     found = volume_in(request)
     return found if isinstance(found, Device) else None
 
@@ -158,7 +156,7 @@ class DamagedBackup:
 
 @dataclass(slots=True)
 class CheckProgress:
-    """How far a check is, or its result. The check counts in it."""
+    """The progress or result of a check, which updates these counters as it runs."""
 
     percent: float = 0.0
     backups: int = 0
@@ -181,7 +179,7 @@ class CheckProgress:
 
 @dataclass(frozen=True, slots=True)
 class CheckEnded:
-    """The check is complete."""
+    """The result of a check that ran to its end, whether or not it found damage."""
 
     progress: CheckProgress
     problems: tuple[str, ...] = ()
@@ -202,8 +200,7 @@ class CollectionRequest:
 
 @dataclass(frozen=True, slots=True)
 class CollectionEnded:
-    """The collection read the whole bank and deleted what it may. If one fails half way, the bank is still
-    consistent."""
+    """The result of a garbage collection that read the whole bank. A failed one also leaves the bank consistent."""
 
     freed_objects: int
     freed_bytes: int
@@ -214,7 +211,7 @@ class CollectionEnded:
     kept_volumes: int = 0
     """Number of volumes of which nothing was deleted, because it is unknown what their backups need."""
     kept_message: str | None = None
-    """Why, for the first of these volumes, and what to do about it."""
+    """Why the first of the `kept_volumes` was skipped, and what to do about it."""
 
 
 CollectionFacts = JobAbsent | JobRunning[None] | CollectionEnded | JobFailed
@@ -231,8 +228,7 @@ class Jobs(Protocol[Request, Facts]):
     """
 
     def observe(self) -> Facts:
-        """The state or the result of the job that was started last. Raises Unavailable while the state is unknown; the
-        job may still run."""
+        """Return the state or result of the latest job. Raise Unavailable if that is unknown: it may still run."""
 
     def start(self, request: Request) -> None:
         """Start a job. Returns at once. Raises Conflict while another one runs, and Unavailable if no slot is free

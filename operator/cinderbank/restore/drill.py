@@ -1,7 +1,7 @@
 """What a restore drill does with every transport: its scratch volume, the comparison, and the report of a difference.
 
 The scratch volume is created like that of any restore. Then a job reads it through the transport and compares it with the
-backup byte by byte, and everything is deleted (restore.rules.ending).
+backup byte by byte, and everything is deleted (`restore.rules`).
 
 Cinder may unpack data that looks like a disk image when it converts the volume. So a difference in a converted image
 counts only if a raw image shows it, too.
@@ -25,7 +25,7 @@ from cinderbank.runs.steps import Conclude, Effect, FallBack, Step, TickContext
 
 NOT_REPORTED = "DifferenceNotReported"
 MOST_TRIES = 100
-"""Tries to report a difference. They take some hours, in which a role can be granted or a bank corrected."""
+"""These tries take some hours, in which a user can grant a role or correct the bank."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,7 +52,7 @@ class StartComparison(Effect):
 
 @dataclass(frozen=True, slots=True)
 class Compared(Step):
-    """Remember the result of the comparison, which is also the outcome."""
+    """Record the result of the comparison, which is the outcome of the drill."""
 
     outcome: Outcome
     different: LostRanges | None
@@ -72,11 +72,11 @@ class ReportDifference(Effect):
             if not context.bank.report_difference(
                 known(memory.site), o.backup_id, known(memory.source).id, o.identity.uid
             ):
-                why = "the bank is ReadOnly here, so the difference is not recorded in it"
-                context.records.event(NOT_REPORTED, why)
+                note = "the bank is ReadOnly here, so the difference is not recorded in it"
+                context.records.event(NOT_REPORTED, note)
         except CinderbankError as error:
-            # An outage ends at some time, and would also block the unpin. Any other error must not block the drill, and the
-            # next one of its policy, for ever.
+            # Retry during an outage, which ends eventually and would also block the unpin. Any other error must not
+            # block this drill, and the next one of its policy, forever.
             if isinstance(error, Retryable) or intents.tries(memory, self.intent) < MOST_TRIES:
                 raise
             context.records.event(NOT_REPORTED, error.message, warning=True)
@@ -88,15 +88,12 @@ class ReportDifference(Effect):
 
 
 def scratch_bytes(memory: RestoreMemory) -> int:
-    """Size of the scratch volume: whole GiB."""
+    """Return the size of the scratch volume: that of the backup, rounded up to a multiple of 1 GiB."""
     return size_gib(known(memory.size_bytes)) * GIB
 
 
-# What a tick observes.
-
-
 def with_drill_images(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
-    """Adds the drill's images, and excludes volumes that are not its scratch volume. A scratch volume has our name in
+    """Add the drill's images, and excludes volumes that are not its scratch volume. A scratch volume has our name in
     addition to our tags: the copy of a volume may inherit its metadata, and must not be deleted."""
     uid = seen.identity.uid
     volumes = [
@@ -110,11 +107,8 @@ def with_drill_images(seen: RestoreObserved, context: TickContext) -> RestoreObs
     return if_readable(seen, lambda o: replace(o, drill_images=context.glance.images_named(name)), "image")
 
 
-# What comes next.
-
-
 def scratch(o: RestoreObserved, volume: CreateVolume) -> CreateVolume:
-    """The volume to create, with the name and metadata of a scratch volume instead of those of the backed-up one."""
+    """Return the creation step with the name, description and metadata of a scratch volume."""
     identity = o.identity
     return replace(
         volume,
@@ -126,20 +120,20 @@ def scratch(o: RestoreObserved, volume: CreateVolume) -> CreateVolume:
 
 
 def read_back_as(memory: RestoreMemory) -> Transport:
-    """The scratch volume is read back as VDI, which contains only used data. But it is read back as it was restored if
-    that was raw, and raw if its content looks like a disk image, which Cinder would unpack."""
+    """Return the image format in which a drill reads its scratch volume: VDI, which contains only used data, or raw if
+    it was restored raw or its content looks like a disk image, which Cinder would unpack."""
     return Transport.RAW if memory.transport is Transport.RAW or memory.content_format else Transport.VDI
 
 
 def report(o: RestoreObserved) -> ReportDifference | None:
-    """The report of a difference. It is written after the clean-up in the cloud."""
+    """Return the step that reports a difference in the bank, if one is pending. It follows the cloud clean-up."""
     if o.memory.different is None or intents.is_done(o.memory, intents.REPORT):
         return None
     return ReportDifference()
 
 
 def believed(o: RestoreObserved, ended: TransferSucceeded) -> Step:
-    """What follows from a comparison that has ended."""
+    """Return the step that records the comparison's result, or that rechecks a difference with a raw image."""
     if ended.content_hash != o.memory.content_hash:
         message = (
             "the index that the volume was compared with does not match the backup's manifest "
@@ -148,24 +142,24 @@ def believed(o: RestoreObserved, ended: TransferSucceeded) -> Step:
         raise DataCorrupt(message, reason="ContentHashMismatch")
     if ended.different is not None and not o.memory.is_direct:
         image_format = read_back_as(o.memory)
-        what = f"a {image_format} image of the volume differs; checking with a raw one"
-        if choice := fallback(Transport.AUTO, image_format, "DifferenceSeen", what):
+        cause = f"a {image_format} image of the volume differs; checking with a raw one"
+        if choice := fallback(Transport.AUTO, image_format, "DifferenceSeen", cause):
             return FallBack(choice)
     return Compared(_outcome(o, ended.different), ended.different)
 
 
 def _outcome(o: RestoreObserved, different: LostRanges | None) -> Outcome:
-    of = f"backup {o.backup_id} (site {o.memory.site})"
+    backup = f"backup {o.backup_id} (site {o.memory.site})"
     if different is None:
         message = (
-            f"{of} was restored into a scratch volume, and all {o.memory.size_bytes} bytes match the backup; the"
+            f"{backup} was restored into a scratch volume, and all {o.memory.size_bytes} bytes match the backup; the"
             " volume is deleted"
         )
         return Outcome(Phase.COMPLETED, "Verified", message, o.now)
-    shown = ", ".join(f"{first}-{last}" for first, last in different.ranges[:3])
+    ranges = ", ".join(f"{first}-{last}" for first, last in different.ranges[:3])
     message = (
-        f"{of} was restored into a scratch volume that differs from it. The chunks that differ have"
-        f" {different.lost_bytes} bytes in {different.count} ranges, the first: {shown}; status.different lists them."
+        f"{backup} was restored into a scratch volume that differs from it. The chunks that differ have"
+        f" {different.lost_bytes} bytes in {different.count} ranges, the first: {ranges}; status.different lists them."
         " The backup counts as damaged until a full check finds it intact. docs/verification.md explains what to do"
     )
     return Outcome(Phase.FAILED, "DrillFoundDifference", message, o.now)

@@ -35,12 +35,12 @@ class CreateSecret(Effect):
 
     def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
         key = context.bank.escrowed_key(known(memory.site), known(memory.backup_id))
-        made = context.key_manager.create_secret(mark_of(o.identity.uid), key)
-        return intents.answered(memory, self.intent, made)
+        secret_id = context.key_manager.create_secret(mark_of(o.identity.uid), key)
+        return intents.answered(memory, self.intent, secret_id)
 
 
 def with_secrets(seen: RestoreObserved, context: TickContext, *, cleaning: bool) -> RestoreObserved:
-    """Adds our secret and the encryption of the new volumes, if the backup is of an encrypted volume."""
+    """Add our secret and the encryption of the new volumes, if the backup is of an encrypted volume."""
     source = seen.memory.source
     if seen.memory.required_encryption and not cleaning:
         return replace(seen, encryptions=_encryptions(seen, context))
@@ -58,9 +58,9 @@ def with_secrets(seen: RestoreObserved, context: TickContext, *, cleaning: bool)
         return replace(seen, secrets_error=error)
 
 
-def _encryptions(seen: RestoreObserved, context: TickContext) -> dict[VolumeId, VolumeEncryption | None]:
-    made = (each.id for each in seen.volumes if each.status not in BEING_MADE)
-    return {each: context.cinder.volume_encryption(each) for each in made}
+def _encryptions(o: RestoreObserved, context: TickContext) -> dict[VolumeId, VolumeEncryption | None]:
+    volume_ids = (each.id for each in o.volumes if each.status not in BEING_MADE)
+    return {each: context.cinder.volume_encryption(each) for each in volume_ids}
 
 
 def is_encrypted(o: RestoreObserved) -> bool:
@@ -68,20 +68,20 @@ def is_encrypted(o: RestoreObserved) -> bool:
 
 
 def encryption_lost(o: RestoreObserved) -> None:
-    """Fails a restore whose status no longer says how the volume was encrypted."""
+    """Raise ResourceFailed if the status no longer records how the backed-up volume was encrypted."""
     source = o.memory.source
     if source is None or not source.encrypted or source.encryption is not None:
         return
-    lost = (
+    message = (
         "status.source.encryption is missing, and the backup is of an encrypted volume: someone changed"
         " the status, or the installed CRD is older than the operator and drops the field. Apply the operator's"
         " CRDs and create a new VolumeRestore"
     )
-    raise ResourceFailed(lost, reason="StatusLost")
+    raise ResourceFailed(message, reason="StatusLost")
 
 
 def secret_stage(o: RestoreObserved) -> Step | None:
-    """Create the secret before the image that names it. None if it exists, or if none is needed."""
+    """Return the next step to create the secret that the image will name. None if it exists or is not needed."""
     if not is_encrypted(o) or o.secrets:
         return None
     error = ResourceFailed("the temporary secret disappeared", reason="EncryptionKeyLost")
@@ -89,8 +89,8 @@ def secret_stage(o: RestoreObserved) -> Step | None:
 
 
 def wrong_image(o: RestoreObserved) -> Step | None:
-    """Delete an image that does not name our secret. Cinder would create a volume from it that is encrypted twice, or
-    that nobody can decrypt."""
+    """Return the step that deletes an image that does not name our secret, or None. Cinder would create a volume from
+    it that is encrypted twice, or that nobody can decrypt."""
     if not is_encrypted(o):
         return None
     for image in still_there(o.images):
@@ -102,7 +102,7 @@ def wrong_image(o: RestoreObserved) -> Step | None:
 
 
 def secret_cleanup(o: RestoreObserved) -> Step | None:
-    """Delete our secret once no image names it. A secret that a volume uses is never deleted."""
+    """Return the step that deletes our secret, unless a volume uses it. Call this once no image names the secret."""
     if o.secrets_error is not None:
         return BackOff(o.secrets_error)
     used = {each.key_id for each in o.encryptions.values() if each is not None}
@@ -113,30 +113,30 @@ def secret_cleanup(o: RestoreObserved) -> Step | None:
 
 
 def refuse_volume(o: RestoreObserved, volume: VolumeFacts) -> None:
-    """Raises if the new volume is encrypted in another way than the backed-up one, or may have lost its end."""
+    """Raise InvalidSpec if the new volume is encrypted differently from the backed-up one, or may be truncated."""
     if volume.encrypted and not (is_encrypted(o) or o.request.drill or o.memory.is_direct):
         require_room_for_header(volume.size_gib, known(o.memory.size_bytes))
-    had, has = known(o.memory.source).encryption or o.memory.required_encryption, o.encryptions.get(volume.id)
-    if had is None:
+    expected, actual = known(o.memory.source).encryption or o.memory.required_encryption, o.encryptions.get(volume.id)
+    if expected is None:
         return
-    if has is None or not volume.encrypted:
+    if actual is None or not volume.encrypted:
         raise InvalidSpec(
             f'the new volume {volume.id} of type "{volume.volume_type[:255]}" is not encrypted, but the '
-            f"backed-up one was: set spec.target.volumeType to a type with {had} in a new VolumeRestore",
+            f"backed-up one was: set spec.target.volumeType to a type with {expected} in a new VolumeRestore",
             reason="VolumeNotEncrypted",
         )
-    if str(had) == str(has):
+    if str(expected) == str(actual):
         return
     raise InvalidSpec(
-        f'the volume type "{volume.volume_type[:255]}" encrypts with {has}, but the backed-up '
-        f"volume has {had}: set spec.target.volumeType to a type with the same encryption in a new "
+        f'the volume type "{volume.volume_type[:255]}" encrypts with {actual}, but the backed-up '
+        f"volume has {expected}: set spec.target.volumeType to a type with the same encryption in a new "
         "VolumeRestore",
         reason="EncryptionDiffers",
     )
 
 
 def require_room_for_header(volume_gib: int, size_bytes: int) -> None:
-    """Raises InvalidSpec unless Cinder can encrypt a plain image of this size into the volume.
+    """Raise InvalidSpec unless Cinder can encrypt a plain image of this size into the volume.
 
     Its Ceph driver writes header and data, and then cuts the result to the volume's size. The volume becomes `available`
     without its last 2 MiB (measured, cinder 29).
@@ -151,14 +151,14 @@ def require_room_for_header(volume_gib: int, size_bytes: int) -> None:
 
 
 def mark_of(restore_uid: str) -> str:
-    """The mark by which a restore finds its own secret. Cinder copies the name of a secret, but not the mark, so
+    """Return the mark by which a restore finds its own secret. Cinder copies the name of a secret, but not the mark, so
     searching by name could find the key of the restored volume."""
     return f"cinderbank-restore-{restore_uid}"
 
 
 def encrypted_transport(request: RestoreRequest) -> TransportChoice:
-    """Raises InvalidSpec (EncryptedNeedsRaw), and Unsupported for a drill: its scratch volume is larger than the
-    backup, by the header of the encryption, so their images differ."""
+    """Return the transport for a backup of ciphertext, which is always Raw. Raise InvalidSpec for Qcow2 or Device, and
+    Unsupported for a drill, whose scratch volume would be larger than the backup by the encryption header."""
     if request.drill:
         raise Unsupported(
             "the backup is of an encrypted volume, which a drill cannot verify. Restore it without spec.drill and open"
@@ -175,16 +175,16 @@ def encrypted_transport(request: RestoreRequest) -> TransportChoice:
 
 
 def plain_text_transport(o: RestoreObserved, volume_gib: int, size_bytes: int) -> TransportChoice:
-    """The transport without a device for the plain text of an encrypted volume. Raises Unsupported unless the user has
-    chosen Raw: the image in Glance is not encrypted."""
+    """Return the transport for the plaintext of an encrypted volume when no device is available. Raise Unsupported
+    unless the user has chosen Raw, because the image in Glance is not encrypted."""
     if o.request.transport is not Transport.RAW or o.request.drill:
-        way_out = (
+        advice = (
             f"Or set spec.transport: Raw and spec.target.sizeGiB: {size_bytes // GIB + 1} in a new VolumeRestore; the"
             " plaintext is then in a private Glance image until the restore ends"
         )
         raise Unsupported(
             "the backup contains the plaintext of an encrypted volume, so it needs a device:"
-            f" {why_no_device(o).message}. {'' if o.request.drill else way_out}".rstrip(),
+            f" {why_no_device(o).message}. {'' if o.request.drill else advice}".rstrip(),
             reason="EncryptedVolume",
         )
     require_room_for_header(volume_gib, size_bytes)
@@ -192,7 +192,7 @@ def plain_text_transport(o: RestoreObserved, volume_gib: int, size_bytes: int) -
 
 
 def not_read_back(volume: VolumeFacts) -> Unsupported:
-    """Cinder would copy the ciphertext of the scratch volume, which differs from the backup, and a copy of its key."""
+    """Return the error for an encrypted scratch volume: its image would have ciphertext and a copy of its key."""
     return Unsupported(
         f'the scratch volume {volume.id} is of type "{volume.volume_type[:255]}", which Cinder encrypts, so'
         " its image is ciphertext and cannot be compared. This says nothing about the backup. Set a type that is"
@@ -203,11 +203,8 @@ def not_read_back(volume: VolumeFacts) -> Unsupported:
 
 
 def placed(placement: Placement, found: BackupDescription, size_gib: int) -> Placement:
-    """The placement for an encrypted volume, with a warning if the volume gets larger.
-
-    Raises InvalidSpec (EncryptedTypeNeeded) if the type would be the cloud's default, which is hardly ever an encrypted
-    one.
-    """
+    """Return the placement for an encrypted volume, with a warning if the volume gets larger. Raise InvalidSpec if the
+    type would be the cloud's default, which is rarely encrypted."""
     if placement.volume_type_why is Why.DEFAULT:
         raise InvalidSpec(
             f'the backup is of an encrypted volume of type "{found.volume_type[:255]}", which this site '
@@ -222,5 +219,5 @@ def placed(placement: Placement, found: BackupDescription, size_gib: int) -> Pla
         f"with its encryption header, the volume is {header_bytes} bytes larger than a whole number of GiB, so the new"
         f" volume has {size_gib} GiB"
     )
-    warned = Warned("EncryptedVolumeGrows", message)
-    return replace(placement, warnings=(*placement.warnings, warned))
+    warning = Warned("EncryptedVolumeGrows", message)
+    return replace(placement, warnings=(*placement.warnings, warning))

@@ -1,4 +1,4 @@
-"""The last part of a restore, in which its volume has the data, and somebody may use it before the restore has ended."""
+"""The last part of a restore, in which the volume has its data and may be used before the restore has ended."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from cinderbank.runs.wait_limits import PATIENCE_SECONDS
 
 
 def has_left_bank(memory: RestoreMemory) -> bool:
-    """True once the new volume has its data, or gets it from a verified image. Never for a drill."""
+    """Return True once the new volume has its data, or gets it from a verified image. Never for a drill."""
     if memory.standby is not None and memory.standby.is_active:
         return intents.find(memory, intents.WRITTEN) is not None
     if memory.image_proven is not None:
@@ -24,12 +24,12 @@ def has_left_bank(memory: RestoreMemory) -> bool:
 
 
 def keeps_volume(o: RestoreObserved) -> bool:
-    """True if the restore has taken a standby volume without the bank. It may be the only copy, so it outlives a failure."""
+    """Return True if a standby volume was taken without the bank. It may be the only copy, so it survives a failure."""
     return o.request.standby is StandbyMode.AS_IS and o.memory.created_volume_id is not None
 
 
 def may_be_in_use(o: RestoreObserved) -> bool:
-    """True if giving the restore up might delete a volume that has its data. It is not known who has used it meanwhile."""
+    """Return True if abandoning the restore might delete a volume that has its data, and so may have been used."""
     memory = o.memory
     if o.request.drill:
         return False
@@ -45,30 +45,30 @@ def may_be_in_use(o: RestoreObserved) -> bool:
 
 
 def give_image_back(o: RestoreObserved) -> Step | None:
-    """Deletes the image of a finished volume whose hand-over takes hours. The volume itself is never given up."""
+    """Return the step that deletes the image of a finished volume whose handover takes hours. The volume stays."""
     delay = o.memory.delay
     return None if delay is None or delay.held_seconds < PATIENCE_SECONDS else _delete_image(o)
 
 
 def give_all_back(o: RestoreObserved) -> Step | None:
-    """Ends the transfer, deletes the image and unpins the backup: a reserved volume may wait for days."""
+    """Return the next step to end the transfer, delete the image and unpin the backup: a reservation may last days."""
     if o.memory.failures or intents.is_done(o.memory, intents.UNPIN):
         return None  # the clean-up does the rest
     return end_transfer(o) or _delete_image(o) or (UnpinReader() if intents.find(o.memory, intents.PIN) else None)
 
 
 def restored_outcome(o: RestoreObserved, reason: str, message: str) -> Outcome:
-    """The outcome Completed, with what the volume lacks and the warnings about its backup."""
-    lost, warned = o.memory.lost, "".join(f"; {each.message}" for each in o.warnings)
-    noted = () if o.memory.placement is None else o.memory.placement.warnings
-    message += "".join(f", but {each.message}" for each in noted if each.reason in (NOT_BACKED_UP, NOT_RESTORED))
+    """Return the outcome Completed, and add to its message what the volume lacks and the warnings about its backup."""
+    lost, warnings = o.memory.lost, "".join(f"; {each.message}" for each in o.warnings)
+    recorded = () if o.memory.placement is None else o.memory.placement.warnings
+    message += "".join(f", but {each.message}" for each in recorded if each.reason in (NOT_BACKED_UP, NOT_RESTORED))
     if lost is None:
-        return Outcome(Phase.COMPLETED, reason, message + warned, o.now)
+        return Outcome(Phase.COMPLETED, reason, message + warnings, o.now)
     message += (
         f", but {lost.lost_bytes} bytes in {lost.count} ranges are missing in the bank and were replaced by "
         "zeros; status.lost lists them"
     )
-    return Outcome(Phase.COMPLETED, "Salvaged", message + warned, o.now)
+    return Outcome(Phase.COMPLETED, "Salvaged", message + warnings, o.now)
 
 
 def _delete_image(o: RestoreObserved) -> Step | None:

@@ -3,8 +3,8 @@
 Cinder makes every volume from an image bootable, and copies the image's id, name, checksum and properties into its
 volume_image_metadata. docs/reference/restore.md lists what is preserved.
 
-A restore with correct data does not fail because of this, and an entry that Cinder refuses costs no other. After
-`retry_limit` tries it continues, and a warning says what differs.
+A restore with correct data does not fail because of this, and an entry that Cinder refuses does not affect the others.
+After `retry_limit` tries it continues, and a warning says what differs.
 """
 
 from __future__ import annotations
@@ -65,8 +65,6 @@ class DeleteImageMetadata(PutBack):
 
 @dataclass(frozen=True, slots=True)
 class SetImageMetadata(PutBack):
-    """Set the image metadata that the backed-up volume had."""
-
     intent = intents.SET_IMAGE_METADATA
     metadata: Mapping[str, str]
 
@@ -86,21 +84,19 @@ class SetMetadata(PutBack):
     metadata: Mapping[str, str]
 
     def change(self, cinder: Cinder) -> None:
-        has = {key: value for key, value in self.volume.metadata.items() if key not in CINDERS_OWN}
+        current = {key: value for key, value in self.volume.metadata.items() if key not in CINDERS_OWN}
 
         def add(keys: Sequence[str]) -> None:
-            more = {key: self.metadata[key] for key in keys}
-            cinder.update_volume(self.volume_id, name=self.volume.name, metadata=has | more)
-            has.update(more)
+            added = {key: self.metadata[key] for key in keys}
+            cinder.update_volume(self.volume_id, name=self.volume.name, metadata=current | added)
+            current.update(added)
 
         _as_many_as_accepted(tuple(self.metadata), add)
 
 
 def _as_many_as_accepted(keys: Sequence[str], change: Callable[[Sequence[str]], None]) -> None:
-    """Change all keys at once, or else each by itself: Cinder refuses a whole request for one of them.
-
-    Raises an error that may pass, at once if it cannot be about a key.
-    """
+    """Apply `change` to all keys at once, or else to each: Cinder refuses an entire request for one bad key. Ignore
+    keys that are invalid or over quota. Raise other errors, at once if no key can be their cause."""
     error = _refusal(keys, change)
     errors = [_refusal([key], change) for key in keys] if error is not None and len(keys) > 1 else [error]
     for each in errors:
@@ -109,10 +105,11 @@ def _as_many_as_accepted(keys: Sequence[str], change: Callable[[Sequence[str]], 
 
 
 def _refusal(keys: Sequence[str], change: Callable[[Sequence[str]], None]) -> CinderbankError | None:
+    """Apply `change`. Return an error that one of the keys may have caused, and raise any other."""
     try:
         change(keys)
     except CinderbankError as error:
-        # 500: a database without four-byte characters.
+        # Cinder responds with 500 if its database cannot store four-byte characters.
         if not isinstance(error, InvalidSpec | OverQuota) and error.status_code not in (400, 403, 500):
             raise
         return error
@@ -121,7 +118,7 @@ def _refusal(keys: Sequence[str], change: Callable[[Sequence[str]], None]) -> Ci
 
 @dataclass(frozen=True, slots=True)
 class NoteLosses(Step):
-    """Remember what the new volume lacks: a swap ends without another look at it."""
+    """Record what the new volume lacks, because a rollback ends without checking the volume again."""
 
     message: str
     """Empty if it lacks nothing any more."""
@@ -136,11 +133,10 @@ class NoteLosses(Step):
 
 
 CINDERS_OWN = frozenset({"attached_mode", "readonly"})
-"""Cinder shows these among a volume's metadata, but they describe an attachment
-(cinder.api.api_utils.add_visible_admin_metadata)."""
+"""Attachment state that Cinder shows as volume metadata (`cinder.api.api_utils.add_visible_admin_metadata`)."""
 
 OF_A_CLUSTER = ("cinder.csi.openstack.org/", "csi.storage.k8s.io/")
-"""Metadata of the Cinder CSI driver: the cluster, claim and PersistentVolume of a volume. Tools that delete a cluster's
+"""Metadata of the Cinder CSI driver: the cluster, PVC and PersistentVolume of a volume. Tools that delete a cluster's
 volumes select by it, so a restored volume must not inherit it."""
 
 OF_A_DRIVER = (
@@ -162,16 +158,16 @@ OF_A_DRIVER = (
         "Relationship Name|Consistency Group Id|Mirroring State",
     ),
 )
-"""Metadata in which storage drivers note where a volume is. Cinder does not tell it from that of users. Each row has the
-keys that show the driver, and those that are the driver's only beside them, since a user may choose such a name, too."""
+"""Metadata in which storage drivers record a volume's location; Cinder mixes it with user metadata. Each row has the
+keys that identify a driver, and keys that count only together with them, since a user may choose such names too."""
 
 _VERIFIED = "signature_verified"
-"""Not a property: Cinder notes it on every volume from an image."""
+"""Not an image property: Cinder sets it on every volume that it creates from an image."""
 
 
 def kept_metadata(metadata: Mapping[str, str]) -> dict[str, str]:
-    """The source's metadata without the keys of cinderbank, Cinder, the CSI driver and the storage driver."""
-    drivers = [f"{sure}|{beside}" for sure, beside in OF_A_DRIVER if any(re.fullmatch(sure, key) for key in metadata)]
+    """Return the metadata without the keys of cinderbank, Cinder, the CSI driver and the storage driver."""
+    drivers = [f"{own}|{other}" for own, other in OF_A_DRIVER if any(re.fullmatch(own, key) for key in metadata)]
     return {
         key: value
         for key, value in without_tags(metadata).items()
@@ -180,13 +176,13 @@ def kept_metadata(metadata: Mapping[str, str]) -> dict[str, str]:
 
 
 def put_back(o: RestoreObserved, volume: VolumeFacts, metadata: Mapping[str, str] | None = None) -> Step | None:
-    """The step for the next property that differs and can still be tried, then the one that notes what is lost. None if
-    there is none. `metadata` is what the volume should have."""
-    found = list(differences(o, volume, metadata))
-    for step, _ in found:
+    """Return the step that corrects the next differing property that has tries remaining, then the step that records
+    the losses, then None. `metadata` is what the volume should have."""
+    corrections = list(differences(o, volume, metadata))
+    for step, _ in corrections:
         if intents.tries(o.memory, step.intent) <= o.request.retry_limit:
             return step
-    lost = "; ".join([*(words for _, words in found), *_left_out(o, volume)])
+    lost = "; ".join([*(message for _, message in corrections), *_left_out(o, volume)])
     is_noted = any(each.reason == NOT_RESTORED for each in known(o.memory.placement).warnings)
     return None if is_noted == bool(lost) else NoteLosses(lost)
 
@@ -194,25 +190,25 @@ def put_back(o: RestoreObserved, volume: VolumeFacts, metadata: Mapping[str, str
 def differences(
     o: RestoreObserved, volume: VolumeFacts, metadata: Mapping[str, str] | None = None
 ) -> Iterator[tuple[PutBack, str]]:
-    """Each property that differs from that of the backed-up volume, as the step that corrects it and in words."""
+    """Yield a correcting step and a failure message for each property that differs from the backed-up volume's."""
     source, bootable = o.memory.source, o.request.bootable
     if bootable is None and source is not None:
         bootable = source.bootable
     if bootable is not None and volume.bootable != bootable:
         yield SetBootable(volume.id, bootable), f"bootable could not be set to {str(bootable).lower()}"
-    had, has = {} if source is None else source.image_metadata, volume.image_metadata
-    kept = {key: value for key, value in had.items() if is_put_back(key)}
-    if foreign := tuple(sorted(key for key in has if key not in kept and has[key] != had.get(key))):
+    original, current = {} if source is None else source.image_metadata, volume.image_metadata
+    kept = {key: value for key, value in original.items() if is_put_back(key)}
+    if foreign := tuple(sorted(key for key in current if key not in kept and current[key] != original.get(key))):
         yield DeleteImageMetadata(volume.id, foreign), f"image metadata could not be deleted ({named(foreign)})"
-    if missing := {key: value for key, value in kept.items() if has.get(key) != value}:
+    if missing := {key: value for key, value in kept.items() if current.get(key) != value}:
         yield SetImageMetadata(volume.id, missing), f"image metadata could not be restored ({named(missing)})"
-    # Another value is the storage driver's, and stays.
-    there = volume.metadata.keys() | CINDERS_OWN
-    if absent := {key: value for key, value in without_tags(metadata or {}).items() if key not in there}:
+    # A key with a different value was set by the storage driver, and stays.
+    present = volume.metadata.keys() | CINDERS_OWN
+    if absent := {key: value for key, value in without_tags(metadata or {}).items() if key not in present}:
         yield SetMetadata(volume.id, volume, absent), f"metadata could not be restored ({named(absent)})"
 
 
 def _left_out(o: RestoreObserved, volume: VolumeFacts) -> Iterator[str]:
-    had = known(o.memory.source).image_metadata.keys() - {_VERIFIED}
-    if keys := [key for key in had if not is_put_back(key) and key not in volume.image_metadata]:
+    original = known(o.memory.source).image_metadata.keys() - {_VERIFIED}
+    if keys := [key for key in original if not is_put_back(key) and key not in volume.image_metadata]:
         yield f"image metadata that belongs to the old site, or has an invalid key, is omitted ({named(keys)})"

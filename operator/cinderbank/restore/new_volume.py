@@ -16,17 +16,17 @@ from cinderbank.runs.steps import Step
 
 def wanted_volume(o: RestoreObserved, image_id: ImageId | None) -> CreateVolume:
     source, placement = known(o.memory.source), known(o.memory.placement)
-    asked = o.request.description
-    made = CreateVolume(
+    description = o.request.description
+    create = CreateVolume(
         image_id=image_id,
         name=volume_name(o, source),
-        description=source.description if asked is None else asked,
+        description=source.description if description is None else description,
         size_gib=o.memory.target_gib or o.request.size_gib or size_gib(known(o.memory.size_bytes)),
         volume_type=placement.volume_type,
         availability_zone=placement.availability_zone,
         metadata={**source_metadata(o, source), **without_tags(o.request.metadata), RESTORE_TAG: o.identity.uid},
     )
-    return scratch(o, made) if o.request.drill else made
+    return scratch(o, create) if o.request.drill else create
 
 
 def create_volume(o: RestoreObserved, create: CreateVolume) -> Step:

@@ -26,8 +26,6 @@ NAMES_SHOWN = 30
 
 
 class Why(StrEnum):
-    """Why a type or zone was chosen; see the table above."""
-
     REQUESTED = "Requested"
     MAPPED = "Mapped"
     SAME_NAME = "SameName"
@@ -66,71 +64,69 @@ class Wanted:
 
 
 def place(wanted: Wanted, source: VolumeFacts, offered: Offered) -> Placement:
-    """See the table above. Raises InvalidSpec: VolumeTypeNotFound, AvailabilityZoneNotFound."""
+    """Choose the volume type and the zone: the requested name, else the mapped one, else the original if it exists,
+    else the default. Raise InvalidSpec if a requested or mapped name does not exist."""
     names = [each.name for each in offered.volume_types]
     ids = frozenset(each.id for each in offered.volume_types)  # Cinder takes either
-    volume_type, type_why = _choose(wanted.volume_type, wanted.volume_types, source.volume_type, names)
-    if type_why in (Why.REQUESTED, Why.MAPPED) and volume_type not in ids:
-        _known(volume_type, type_why, "volumeType", "volume type", names, "VolumeTypeNotFound")
+    volume_type, type_reason = _choose(wanted.volume_type, wanted.volume_types, source.volume_type, names)
+    if type_reason in (Why.REQUESTED, Why.MAPPED) and volume_type not in ids:
+        _known(volume_type, type_reason, "volumeType", "volume type", names, "VolumeTypeNotFound")
     zones = offered.availability_zones
     allowed = _zones_of(volume_type, offered)
-    zone, zone_why = _choose(
+    zone, zone_reason = _choose(
         wanted.availability_zone,
         wanted.availability_zones,
         source.availability_zone,
         [each for each in zones or () if allowed is None or each in allowed],
     )
-    if zone_why in (Why.REQUESTED, Why.MAPPED) and zones is not None:
-        what = "availability zone"
-        _known(zone, zone_why, "availabilityZone", what, zones, "AvailabilityZoneNotFound")
+    if zone_reason in (Why.REQUESTED, Why.MAPPED) and zones is not None:
+        noun = "availability zone"
+        _known(zone, zone_reason, "availabilityZone", noun, zones, "AvailabilityZoneNotFound")
     warnings = []
-    if type_why is Why.DEFAULT and source.volume_type:
+    if type_reason is Why.DEFAULT and source.volume_type:
         message = _instead("volume type", source.volume_type, "volumeType")
         warnings.append(Warned("VolumeTypeSubstituted", message))
-    if zone_why is Why.DEFAULT and source.availability_zone and zones is not None:
+    if zone_reason is Why.DEFAULT and source.availability_zone and zones is not None:
         message = _instead("availability zone", source.availability_zone, "availabilityZone")
         warnings.append(Warned("AvailabilityZoneSubstituted", message))
-    return Placement(volume_type, type_why, zone, zone_why, tuple(warnings))
+    return Placement(volume_type, type_reason, zone, zone_reason, tuple(warnings))
 
 
 def _choose(
-    asked: str | None, mapping: Mapping[str, str] | None, had: str, offered: Collection[str]
+    requested: str | None, mapping: Mapping[str, str] | None, original: str, offered: Collection[str]
 ) -> tuple[str | None, Why]:
-    if asked is not None:
-        return asked, Why.REQUESTED
-    if mapping and had in mapping:
-        return mapping[had], Why.MAPPED
-    return (had, Why.SAME_NAME) if had in offered else (None, Why.DEFAULT)
+    if requested is not None:
+        return requested, Why.REQUESTED
+    if mapping and original in mapping:
+        return mapping[original], Why.MAPPED
+    return (original, Why.SAME_NAME) if original in offered else (None, Why.DEFAULT)
 
 
 def _zones_of(volume_type: str | None, offered: Offered) -> Collection[str] | None:
-    """The zones in which the type is allowed. None means any."""
+    """Return the zones in which the type is allowed. None means any."""
     for each in offered.volume_types:
         if volume_type in (each.name, each.id):
             return each.availability_zones
     return None
 
 
-def _known(name: str | None, why: Why, field: str, what: str, offered: Sequence[str], reason: str) -> None:
+def _known(name: str | None, chosen_by: Why, field: str, noun: str, offered: Sequence[str], reason: str) -> None:
     if name in offered:
         return
-    said = f"spec.{'target' if why is Why.REQUESTED else 'mappings'}.{field}"
-    shown = format_names(offered, most=NAMES_SHOWN) or "none"
+    path = f"spec.{'target' if chosen_by is Why.REQUESTED else 'mappings'}.{field}"
+    names = format_names(offered, most=NAMES_SHOWN) or "none"
     raise InvalidSpec(
-        f'{said} names the {what} "{name}", which does not exist for this project; it has {shown}.'
+        f'{path} names the {noun} "{name}", which does not exist for this project; it has {names}.'
         " Use one of them in a new VolumeRestore",
         reason=reason,
     )
 
 
-def _instead(what: str, had: str, field: str) -> str:
+def _instead(noun: str, original: str, field: str) -> str:
     return (
-        f'this site does not have the {what} "{had[:255]}" of the backed-up volume, so its default is used.'
+        f'this site does not have the {noun} "{original[:255]}" of the backed-up volume, so its default is used.'
         f" To choose another, set spec.target.{field} or spec.mappings.{field}"
     )
-
-
-# The plan of a dry run (spec.dryRun).
 
 
 @dataclass(frozen=True, slots=True)
@@ -145,10 +141,10 @@ class Survey:
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """What a restore would do. Memory also has the backup, placement and transport."""
+    """What a restore would do. Its backup, placement and transport are in `RestoreMemory`."""
 
     size_gib: int
-    """Of the new volume."""
+    """The size of the new volume."""
     bytes_to_move: int
     """Bytes to transfer from the bank into Glance, before compression."""
     quota_left: QuotaLeft | None
@@ -159,7 +155,7 @@ class Plan:
 
 
 MOST_WARNINGS = 16
-"""A status has room for no more."""
+"""The limit of the list in the status."""
 
 
 def make_plan(
@@ -172,7 +168,7 @@ def make_plan(
     of_choice: Sequence[Warned] = (),
     run: str | None = None,
 ) -> Plan:
-    """`of_choice` are the warnings about the choice of the backup."""
+    """Return the plan of a dry run with all its warnings. `of_choice` are those about the choice of the backup."""
     quota, chunks = survey.quota_left, survey.chunks
     warnings = list(placement.warnings)
     if error := over_quota(quota, size_gib, placement.volume_type or ""):
@@ -191,9 +187,8 @@ def make_plan(
 
 
 def summary(plan: Plan) -> str:
-    """The message of a dry run that has succeeded."""
-    said = "dry run: nothing was created; status.plan shows what a restore would do"
-    return "; ".join([said, *(each.message for each in plan.warnings)])
+    message = "dry run: nothing was created; status.plan shows what a restore would do"
+    return "; ".join([message, *(each.message for each in plan.warnings)])
 
 
 def over_quota(quota: QuotaLeft | None, size_gib: int, volume_type: str = "") -> OverQuota | None:
@@ -202,7 +197,7 @@ def over_quota(quota: QuotaLeft | None, size_gib: int, volume_type: str = "") ->
 
 
 def size_warnings(size_bytes: int, size_gib: int) -> list[Warned]:
-    """Says why the new volume is larger than the old one was in Cinder."""
+    """Return a warning if the new volume must be larger than the size that Cinder reported for the old one."""
     stated_bytes = in_cinder_bytes(size_bytes)
     if stated_bytes in (0, size_bytes) or not is_disk_of(stated_bytes, size_bytes):
         return []
@@ -218,7 +213,7 @@ def damage_of(look: ChunksFound, *, salvage: bool) -> list[Warned]:
     if look.problem:
         warnings.append(Warned(look.problem_reason, look.problem))
     if look.missing:
-        then = "they would be replaced by zeros" if salvage else "set spec.salvage to restore the rest"
-        message = f"{look.missing} of {look.looked} checked chunks are missing: {then}"
+        advice = "they would be replaced by zeros" if salvage else "set spec.salvage to restore the rest"
+        message = f"{look.missing} of {look.looked} checked chunks are missing: {advice}"
         warnings.append(Warned("BackupDamaged", message))
     return warnings

@@ -1,4 +1,4 @@
-"""What a restore asks for, remembers and sees of others when it reserves its volume for a claim, or swaps it in."""
+"""The request, persisted state and peers of a restore that reserves its volume for a PVC, or rolls the PVC back."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ SWAP_BLOCKED = "SwapBlocked"
 
 
 class ClaimMode(StrEnum):
-    """How the claim gets the new volume."""
+    """How the PVC gets the new volume."""
 
     CREATE = "Create"
     RESERVE = "Reserve"
@@ -33,7 +33,7 @@ class SwapStage(StrEnum):
 
 
 class Decision(StrEnum):
-    """Whether a committed swap keeps its new volume. restore.pvc.swap_revert has the transitions."""
+    """Whether a committed rollback keeps its new volume. `restore.pvc.rollback_revert` has the transitions."""
 
     BOUND = "Bound"
     CONFIRMED = "Confirmed"
@@ -47,7 +47,7 @@ PUTTING_BACK = (Decision.WITHDRAWING, Decision.WITHDRAWN, Decision.REVERTING)
 
 @dataclass(frozen=True, slots=True)
 class SwapSet:
-    """Restores that swap their volumes in one restart."""
+    """Restores that replace the volumes of their PVCs together, in one restart of the application."""
 
     name: str
     size: int
@@ -55,30 +55,30 @@ class SwapSet:
 
 @dataclass(frozen=True, slots=True)
 class Swap:
-    """`status.swap`. The rest is empty if the claim had no volume."""
+    """The state of a rollback or reservation (`status.swap`). Fields of the old volume are empty if there was none."""
 
     stage: SwapStage
     at: datetime
     """When this stage began."""
     old_volume: str = ""
-    """Name of the PersistentVolume that is kept."""
+    """The name of the retained PersistentVolume."""
     old_volume_id: str = ""
     claim_uid: str = ""
     claim_fields: str = ""
-    """`ClaimFacts.fields` of the old claim."""
+    """`ClaimFacts.fields` of the old PVC."""
     stateful_set: str = ""
-    """The StatefulSet whose Pod used the old claim, until it was woken."""
+    """The StatefulSet whose Pod used the old PVC, until it was woken."""
     restarts_pods: bool = False
     decision: Decision | None = None
     cause: str = ""
-    """Why a put-back was begun."""
+    """Why a revert was begun."""
     changed_at: datetime | None = None
-    """When the swap last made progress."""
+    """When the rollback last made progress."""
 
 
 @dataclass(frozen=True, slots=True)
 class Peer:
-    """A VolumeRestore of this namespace with a claim as its target. Never a dry run."""
+    """A VolumeRestore of this namespace with a PVC as its target. Never a dry run."""
 
     name: str
     uid: str

@@ -1,4 +1,4 @@
-"""What a restore or a drill needs of the quota. Its volume is reserved from before the first byte until it exists."""
+"""The quota that a restore or drill needs. It is reserved from before the transfer until the volume exists."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def restore_standing(request: RestoreRequest, memory: RestoreMemory, now: dateti
 def restore_standings(
     request: RestoreRequest, memory: RestoreMemory, now: datetime, project: str
 ) -> dict[str, Standing]:
-    """By project. Empty before the backup is found, and after the end."""
+    """Return the restore's quota demand by project. It is empty before the backup is found, and after the end."""
     if memory.source is None or request.dry_run or memory.is_final:
         return {}
     return by_project(restore_standing(request, memory, now), memory, project)
@@ -36,5 +36,5 @@ def with_quota_to_begin(seen: RestoreObserved, context: TickContext) -> RestoreO
 
 
 def with_quota_for(step: Step, seen: RestoreObserved, context: TickContext) -> RestoreObserved:
-    """Asks for the quota that this step would take in the project of the nodes."""
+    """Request the quota that this step would use in the project of the nodes, and add the result to the observation."""
     return with_quota_of_nodes(seen, context, restore_standing(seen.request, seen.memory, seen.now), step)

@@ -1,4 +1,4 @@
-"""What a restore observes in each tick, and how its phase, conditions and progress are derived."""
+"""What a restore observes in each reconciliation, and how its phase, conditions and progress are derived."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ _UNCHECKED = ChunksFound(0, 0, 0)
 
 
 def observe(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
-    """Observe everything that the present state needs. Raises what the ports raise."""
+    """Add everything that the restore's current state needs to the observation. Errors of the ports propagate."""
     identity, request, memory = seen.identity, seen.request, seen.memory
     if identity.deleting and not identity.has_finalizer:
         return seen
@@ -112,7 +112,7 @@ def _observe_standby(seen: RestoreObserved, context: TickContext, *, cleaning: b
 
 @contextmanager
 def _never_for_good() -> Iterator[None]:
-    """Half a swap must go on, even after the 404 of a proxy."""
+    """Make permanent errors retryable: a begun rollback must continue, even after a 404 from a proxy."""
     try:
         yield
     except PERMANENT_FAILURES as error:
@@ -126,7 +126,7 @@ def _with_new_volume(seen: RestoreObserved, context: TickContext) -> RestoreObse
 
 
 def _observe_swap(seen: RestoreObserved, context: TickContext, stage: SwapStage) -> RestoreObserved:
-    """Once the volume is reserved, as little as possible is read: an application may be down, or the wait may be long."""
+    """Observe a restore whose volume is reserved. Read little: an application may be down, or the wait may be long."""
     memory = seen.memory
     if stage is SwapStage.RESERVED and intents.find(memory, intents.PIN) and not intents.is_done(memory, intents.UNPIN):
         seen = replace(seen, transfer=context.transfers.observe())
@@ -143,15 +143,16 @@ def _observe_swap(seen: RestoreObserved, context: TickContext, stage: SwapStage)
         return seen
     try:
         return with_checks(seen, context, known(memory.claim), seen.persistent_volume.size_gib)
-    except CinderbankError as error:  # a webhook that is down must not prevent a cancel or a put-back
-        # The RBAC of an earlier release comes without the guard, too.
+    except CinderbankError as error:  # a webhook that is down must not prevent a cancel or a revert
+        # An earlier release's RBAC also means that the admission guard is not installed.
         return replace(seen, checks=SwapChecks(refusal="" if error.reason == REPLACE_FORBIDDEN else error.message))
 
 
 def _from_cloud(
     read: Callable[[RestoreObserved, TickContext], RestoreObserved], seen: RestoreObserved, context: TickContext
 ) -> RestoreObserved:
-    """A put-back does without the cloud: the CSI driver has its own credentials, and can attach the old volumes."""
+    """Call `read` unless the rollback is being reverted, and record repeated failures as a cause to revert. A revert
+    needs no cloud access: the CSI driver attaches the old volumes with its own credentials."""
     if turns_back(seen):
         return seen
     try:
@@ -164,7 +165,7 @@ def _from_cloud(
 
 
 def _observe_plan(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
-    """Everything that is checked before the backup is pinned."""
+    """Observe everything that is checked before the backup is pinned."""
     seen = _with_claim_plan(with_claim(_observe_backup(seen, context), context), context)
     if seen.found is None or seen.survey is None or seen.survey.chunks is not _UNCHECKED:
         return seen
@@ -185,10 +186,10 @@ def _with_claim_plan(seen: RestoreObserved, context: TickContext) -> RestoreObse
 
 
 def _observe_work(seen: RestoreObserved, context: TickContext, *, cleaning: bool) -> RestoreObserved:
-    """Adds the transfer and what the restore has created."""
+    """Add the transfer and what the restore has created."""
     request, memory, uid = seen.request, seen.memory, seen.identity.uid
     seen = if_readable(seen, lambda o: replace(o, transfer=context.transfers.observe()))
-    # Nothing exists before its intent; see the tick of a backup.
+    # A resource cannot exist before its intent is recorded, so it is not listed until then.
     if cleaning or intents.find(memory, intents.VOLUME) or memory.is_direct:
         tag = (intents.RESTORE_TAG, uid)
         seen = if_readable(seen, lambda o: replace(o, volumes=context.cinder.volumes_tagged(*tag)), "volume")
@@ -226,8 +227,7 @@ def _observe_work(seen: RestoreObserved, context: TickContext, *, cleaning: bool
 
 
 def _observe_backup(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
-    """Find the backup. Raises what the ports raise. A selector is evaluated only once, because memory then has the
-    result."""
+    """Add the backup and the facts for planning its restore. A selector runs only once: its result is persisted."""
     request, resolved = seen.request, seen.memory.resolved
     if request.claim is not None:
         context.claims.check_allowed()  # before anything is created
@@ -290,7 +290,7 @@ def restore_conditions(s: Situation, request: RestoreRequest) -> tuple[Condition
 
 
 def _verified(memory: RestoreMemory) -> Condition:
-    """The condition Verified of a drill. If the drill could not be run, that says nothing about the backup."""
+    """Return the Verified condition of a drill. A drill that could not run says nothing about the backup."""
     outcome = memory.outcome
     if outcome is not None and memory.different is not None:
         return Condition("Verified", "False", "DrillFoundDifference", outcome.message)

@@ -1,4 +1,4 @@
-"""Decides the next step of a restore, from what was observed in this tick. A pure function.
+"""Decides the next step of a restore, from what was observed in this reconciliation. A pure function.
 
     Pending ──► Transferring ──► CreatingVolume ──► CleaningUp ──► Completed
        │             │                 │
@@ -8,31 +8,31 @@ The rules are evaluated from top to bottom. The first one that returns a step wi
 
 | rule | applies when | step |
 |---|---|---|
-| ended | the outcome is final | add or remove the finalizer; DeleteVolume if deleted with onDelete Delete; Idle |
+| next_step_when_final | the outcome is final | add or remove the finalizer; DeleteVolume if deleted with onDelete Delete; Idle |
 | untouched | the object was deleted before it got our finalizer | Idle |
-| unseen_undo | an undo has begun, and its cloud cannot be opened | BackOff |
+| back_off_offline_undo | an undo has begun, and its cloud cannot be opened | BackOff |
 | flattening | version 0.1.0 has begun to flatten the volume | see restore.compat.flattening |
 | returning | a restore that has failed or was canceled uses a standby volume | see restore.standby.rules |
-| restored | the volume is ready and its claim bound | DeleteImage until it is gone, DeleteSecret, UnpinReader, Finish |
-| ending | the restore has failed or was canceled | clean-up: transfer, device, claim, volume, image, secret; UnpinReader, Finish |
-| swapping | the volume is reserved for a claim, and may not be canceled now | see restore.pvc.swap |
-| canceled | spec.cancel is set, or the object is being deleted | Conclude(Canceled) |
-| set_failed | another restore of its set has failed | Conclude(Failed) |
-| undo, empty | no backup is read | see restore.pvc.without_backup |
-| resolving | a selector names the backup and was not evaluated yet | Conclude(Failed), Resolve |
-| backup | no backup is pinned yet | Conclude(Failed), BackOff, AddFinalizer, PinBackup |
-| dry | spec.dryRun is set | Conclude(Completed) |
-| encryption_lost | the volume was encrypted, and memory does not say how | Conclude(Failed) |
+| clean_up_after_success | the volume is ready and its PVC bound | DeleteImage until it is gone, DeleteSecret, UnpinReader, Finish |
+| clean_up_everything | it has failed, was canceled, or is an ended drill | clean-up: transfer, device, PVC, volume, image, secret; UnpinReader, Finish |
+| next_step_for_rollback | the volume is reserved for a PVC, and may not be canceled now | see restore.pvc.rollback |
+| conclude_if_canceled | spec.cancel is set, or the object is being deleted | Conclude(Canceled) |
+| fail_with_set | another restore of its set has failed | Conclude(Failed) |
+| next_step_for_undo, next_step_for_empty | no backup is read | see restore.pvc.without_backup |
+| resolve_selector | a selector names the backup and was not evaluated yet | Conclude(Failed), Resolve |
+| plan_and_pin_backup | no backup is pinned yet | Conclude(Failed), BackOff, AddFinalizer, PinBackup |
+| conclude_dry_run | spec.dryRun is set | Conclude(Completed) |
+| require_encryption_status | the volume was encrypted, and the status does not say how | Conclude(Failed) |
 | guarded | someone removed our finalizer | AddFinalizer |
-| pinned | the backup is not protected in the bank yet | PinReader |
+| ensure_pinned | the backup is not protected in the bank yet | PinReader |
 | queued | nothing is created yet, and other restores come first | BackOff |
 | leaving_glance | version 0.3.0 chose Glance although a device was possible | see restore.compat.glance_shortcut |
-| without_quota | the quota has no room for the new volume | Wait, BackOff; see runs.quota_steps |
-| transport | a transport was given up | DeleteVolume (after a Ceph job), ChooseTransport, Conclude(Failed) |
+| without_quota | the quota is insufficient for the new volume | Wait, BackOff; see runs.quota_steps |
+| choose_next_transport | a transport was given up | DeleteVolume (after a Ceph job), ChooseTransport, Conclude(Failed) |
 | standby_stage | a standby volume is used, and not taken yet | see restore.standby.rules |
-| given_up | something of that transport is left | its clean-up, DeleteVolume |
-| drill_stage | a drill has an image of its scratch volume | see restore.transport.glance |
-| volume_stage | otherwise | the steps of the chosen transport; then see restore.image_properties, restore.pvc.binding |
+| clean_up_old_transport | the abandoned transport has leftovers | its clean-up, DeleteVolume |
+| next_step_for_drill | a drill has an image of its scratch volume | see restore.transport.glance |
+| next_step_for_volume | otherwise | the steps of the chosen transport; then see restore.image_properties, restore.pvc.binding |
 
 The transport, and type and zone of the new volume, are chosen when the backup is pinned: see restore.transport and
 restore.placement. A dry run ends there.
@@ -139,12 +139,12 @@ from cinderbank.runs.volume_properties import NOT_BACKED_UP, not_backed_up
 
 
 def next_step(o: RestoreObserved) -> Step:
-    """The next step. It always returns one. A step with an effect waits while a back-off runs."""
+    """Return the step of the first rule that applies. A step with an effect waits while a back-off runs."""
     return held_back(o, first_answer(RULES, o))
 
 
 def with_updated_memory(o: RestoreObserved) -> RestoreObserved:
-    """The same observation, with memory updated from it."""
+    """Return the observation with the observed resources recorded in its persisted state (`memory`)."""
     memory = o.memory
     memory = intents.listed(memory, intents.VOLUME, [v.id for v in o.volumes])
     memory = intents.listed(memory, intents.IMAGE, [i.id for i in o.images])
@@ -156,17 +156,18 @@ def with_updated_memory(o: RestoreObserved) -> RestoreObserved:
     usable = [volume for volume in o.volumes if volume.status not in USELESS_VOLUME]
     if usable and memory.outcome is None and not o.request.drill:
         memory = replace(memory, created_volume_id=usable[0].id)
-    # When an image began to wait for data that no transfer sends.
+    # Track since when an image has been waiting for data that no transfer sends.
     is_waiting = any(image.status in RECEIVING for image in o.images) and isinstance(o.transfer, JobAbsent)
     return replace(o, memory=intents.track_since(memory, intents.BUSY, o.now, holds=is_waiting))
 
 
 def ended(o: RestoreObserved) -> Step | None:
+    """Once the outcome is final, return the step that deletes resources that appeared late, or applies `onDelete`."""
     outcome, request = o.memory.outcome, o.request
     if outcome is None or not outcome.final:
         return None
-    made = outcome.phase is Phase.COMPLETED and not (request.dry_run or request.drill)
-    may_be_bound = made or o.memory.swap is not None or keeps_volume(o)
+    has_volume = outcome.phase is Phase.COMPLETED and not (request.dry_run or request.drill)
+    may_be_bound = has_volume or o.memory.swap is not None or keeps_volume(o)
     if step := late(
         o,
         lambda: (
@@ -177,7 +178,7 @@ def ended(o: RestoreObserved) -> Step | None:
         return step
     return released(
         o,
-        keeps_end_product=made and request.on_delete is OnDelete.DELETE,
+        keeps_end_product=has_volume and request.on_delete is OnDelete.DELETE,
         delete_end_product=lambda: _delete_end_product(o),
     )
 
@@ -189,15 +190,14 @@ def _delete_end_product(o: RestoreObserved) -> Step | None:
 
 
 def _restored_volume(o: RestoreObserved) -> list[VolumeFacts]:
-    """Only the restored volume itself. The user may have copied it, and Cinder's backups, like many scripts, give a
-    copy the metadata of its source, including our tag."""
+    """Return the restored volume without its copies, to which Cinder's backups and many scripts also give our tag."""
     return [volume for volume in o.volumes if volume.id == o.memory.created_volume_id]
 
 
 def _second_volumes(o: RestoreObserved) -> list[VolumeFacts]:
-    """Volumes that an unanswered request created beside the restored one. They still have the metadata of our
-    image, or are unfinished; any other volume with our tag is a copy that somebody made. A copy can have
-    that metadata, too, so none is taken for ours unless a create was left without an answer."""
+    """Return the extra volumes created by requests whose response was lost. They are unfinished or have our image's
+    metadata; other volumes with our tag are users' copies. A copy can have that metadata too, so nothing is returned
+    unless a response was lost."""
     if not intents.has_lost(o.memory):
         return []
     proven = o.memory.image_proven
@@ -242,7 +242,7 @@ def _delete_image(o: RestoreObserved) -> Step | None:
     if o.request.on_delete is OnDelete.DELETE and (first := _delete_end_product(o)):
         return first
     if o.memory.failures and _restored_volume(o):
-        return RemoveFinalizer()  # refused in the last tick; the status still names the image
+        return RemoveFinalizer()  # refused in the last reconciliation; the status still names the image
     return with_refusal_message(o, DeleteImage(still_there(o.images)[0].id))
 
 
@@ -255,22 +255,22 @@ def ending(o: RestoreObserved) -> Step | None:
     """
     if o.memory.outcome is None:
         return None
-    claim = swap_cleanup(o) or (None if leaves_volume(o) else claim_cleanup(o))
-    volumes = () if claim or leaves_volume(o) or keeps_volume(o) else o.volumes
+    pvc_step = swap_cleanup(o) or (None if leaves_volume(o) else claim_cleanup(o))
+    volumes = () if pvc_step or leaves_volume(o) or keeps_volume(o) else o.volumes
     outcome = o.memory.outcome
     if keeps_volume(o):
-        kept = f". Volume {o.memory.created_volume_id} is kept, because it may be the only copy of the data"
-        outcome = replace(outcome, message=outcome.message.removesuffix("; nothing is kept") + kept)
-    in_cloud = (
+        note = f". Volume {o.memory.created_volume_id} is kept, because it may be the only copy of the data"
+        outcome = replace(outcome, message=outcome.message.removesuffix("; nothing is kept") + note)
+    steps = (
         end_transfer(o),
         *(each.clean_up(o) for each in TRANSPORTS),
-        claim,
+        pvc_step,
         delete_volumes(o, [each for each in volumes if each.status in DELETABLE_VOLUME]),
         delete_uploaded_images(o),
         delete_volumes(o, [each for each in volumes if each.status not in DELETABLE_VOLUME]),
     )
     return (
-        each_of(o, *in_cloud, report(o) if any(in_cloud) else None)  # a difference is reported even if these are stuck
+        each_of(o, *steps, report(o) if any(steps) else None)  # a difference is reported even if these are stuck
         or secret_cleanup(o)
         or wait_until_settled(o, *CREATES)
         or report(o)
@@ -295,8 +295,8 @@ def _unpin(o: RestoreObserved) -> UnpinReader | None:
 def canceled(o: RestoreObserved) -> Step | None:
     if not o.is_canceled:
         return None
-    why = "by spec.cancel" if o.request.cancel else "because the object was deleted"
-    message = f"canceled {why} before the volume was ready; nothing is kept"
+    cause = "by spec.cancel" if o.request.cancel else "because the object was deleted"
+    message = f"canceled {cause} before the volume was ready; nothing is kept"
     return Conclude(Outcome(Phase.CANCELED, "Canceled", message, o.now))
 
 
@@ -306,52 +306,53 @@ def resolving(o: RestoreObserved) -> Step | None:
     match o.selected:
         case Chosen() as selected:
             return Resolve(selected)
-        case NoneChosen() as none:
-            return if_none(o, none)
+        case NoneChosen() as no_match:
+            return if_none(o, no_match)
         case None:
             return Wait(poll_seconds(0), "Pending", "searching for a matching backup")
 
 
 def backup(o: RestoreObserved) -> Step | None:
+    """Check the request, and return the step that records the backup, transport, placement and PVC. None once done."""
     if o.memory.source is not None:
         return None
     found, request = _found(o), o.request
-    needed = size_gib(found.size_bytes)
-    asked = request.size_gib or needed
-    if asked < needed:
+    min_gib = size_gib(found.size_bytes)
+    gib = request.size_gib or min_gib
+    if gib < min_gib:
         raise InvalidSpec(
-            f"spec.target.sizeGiB is {asked}, but the backed-up volume has {needed} GiB; "
-            f"remove the field or set it to at least {needed}",
+            f"spec.target.sizeGiB is {gib}, but the backed-up volume has {min_gib} GiB; "
+            f"remove the field or set it to at least {min_gib}",
             reason="TargetTooSmall",
         )
     if step := request.claim and refuse_taken(o):
         return step
     if request.mode is not ClaimMode.CREATE:
         refuse_changed(o)
-    # Kubernetes would give a claim that asks for more an empty volume.
+    # Kubernetes would give an empty volume to a PVC that requests more than the restored volume has.
     grows = request.mode is not ClaimMode.CREATE and not request.size_gib and o.claim is not None
-    larger = size_gib(o.claim.requested_bytes) if grows and o.claim and o.claim.requested_bytes > asked * GIB else None
-    asked = larger or asked
-    choice = choose_transport(o, found, asked)
-    claim = planned_claim(o, asked)
-    if isinstance(claim, BackOff):
-        return claim
+    pvc_gib = size_gib(o.claim.requested_bytes) if grows and o.claim and o.claim.requested_bytes > gib * GIB else None
+    gib = pvc_gib or gib
+    choice = choose_transport(o, found, gib)
+    pvc = planned_claim(o, gib)
+    if isinstance(pvc, BackOff):
+        return pvc
     if not o.identity.has_finalizer and not request.dry_run:
         return AddFinalizer()
     placement = place(request.wanted, source_of(found), o.offered or Offered((), None))
     if found.encryption is not None or ENCRYPTION_TAG in found.tags:
-        placement = placed(placement, found, asked)
+        placement = placed(placement, found, gib)
     if not request.drill:
-        placement = replace(placement, warnings=(*placement.warnings, *_warnings_of(found, asked)))
-    if claim is not None:
-        refuse_blocked(o, claim, asked)
-        placement = for_claim(o, placement, claim)
-        placement = replace(placement, warnings=(*placement.warnings, *claim_warnings(o, claim), *swap_warnings(o)))
-    return _planned(o, PinBackup(found, choice, placement, claim, target_gib=larger), asked)
+        placement = replace(placement, warnings=(*placement.warnings, *_warnings_of(found, gib)))
+    if pvc is not None:
+        refuse_blocked(o, pvc, gib)
+        placement = for_claim(o, placement, pvc)
+        placement = replace(placement, warnings=(*placement.warnings, *claim_warnings(o, pvc), *swap_warnings(o)))
+    return _planned(o, PinBackup(found, choice, placement, pvc, target_gib=pvc_gib), gib)
 
 
 def _planned(o: RestoreObserved, step: PinBackup, gib: int) -> PinBackup:
-    """The step with the standby volume, if one is used, and with the plan of a dry run."""
+    """Add the standby volume, if any, and a dry run's plan to the step. A real restore raises if chunks are damaged."""
     found, survey = step.found, o.survey
     offer, placement = choose_offer(o, step.choice, step.placement)
     step = replace(step, placement=placement)
@@ -376,15 +377,15 @@ def _planned(o: RestoreObserved, step: PinBackup, gib: int) -> PinBackup:
 
 
 def _warnings_of(found: BackupDescription, gib: int) -> Iterator[Warned]:
-    """How any volume from this backup differs from the backed-up one."""
-    # `placed` says it for an encrypted volume, and an imported disk has had no size in Cinder.
+    """Yield warnings about how any volume from this backup differs from the backed-up one."""
+    # `encrypted_placement` warns about an encrypted volume's size, and an imported disk had no size in Cinder.
     if found.encryption is None and not found.tags.keys() & {ENCRYPTION_TAG, IMPORTER_TAG}:
         yield from size_warnings(found.size_bytes, gib)
-    if lacks := not_backed_up(found.tags):
-        yield Warned(NOT_BACKED_UP, lacks)
+    if message := not_backed_up(found.tags):
+        yield Warned(NOT_BACKED_UP, message)
     if UNDESCRIBED_TAG in found.tags:
-        lacks = "metadata, image properties, and the labels and annotations of a PVC are not restored"
-        yield Warned(NOT_BACKED_UP, f"{lacks}, because the VolumeRestore of the standby's last update is gone")
+        message = "metadata, image properties, and the labels and annotations of a PVC are not restored"
+        yield Warned(NOT_BACKED_UP, f"{message}, because the VolumeRestore of the standby's last update is gone")
 
 
 def transport(o: RestoreObserved) -> Step | None:
@@ -407,14 +408,13 @@ def _found(o: RestoreObserved) -> BackupDescription:
 
 
 def _of(o: RestoreObserved) -> str:
-    """Site and volume, as far as they were requested."""
     site = o.memory.resolved.site if o.memory.resolved else o.request.site
-    said = f" of site {site}" if site else ""
-    return f"{said}, volume {o.request.volume_id}" if o.request.volume_id else said
+    text = f" of site {site}" if site else ""
+    return f"{text}, volume {o.request.volume_id}" if o.request.volume_id else text
 
 
 def dry(o: RestoreObserved) -> Step | None:
-    """A dry run never reaches the rules below, whatever its memory contains."""
+    """Return the step that completes a dry run, so that it never reaches later rules, whatever its status contains."""
     if not o.request.dry_run:
         return None
     use = o.memory.standby
@@ -423,7 +423,7 @@ def dry(o: RestoreObserved) -> Step | None:
 
 
 def pinned(o: RestoreObserved) -> Step | None:
-    """An update has no pin, so that it can end while the bank is lost."""
+    """Return the step that pins the backup, if needed. A restore that requires a standby must work without the bank."""
     return None if o.request.needs_standby or intents.is_done(o.memory, intents.PIN) else PinReader()
 
 
@@ -462,8 +462,8 @@ def _hand_over(o: RestoreObserved, volume: VolumeFacts) -> Step:
     wanted = wanted_volume(o, None)
     if step := chosen(TRANSPORTS, o.memory).open_volume(o, volume, wanted):
         return step
-    to_claim = claim_stage if o.request.mode is ClaimMode.CREATE else reserve_stage
-    if step := put_back(o, volume, wanted.metadata) or to_claim(o, volume):
+    pvc_step = claim_stage if o.request.mode is ClaimMode.CREATE else reserve_stage
+    if step := put_back(o, volume, wanted.metadata) or pvc_step(o, volume):
         return give_image_back(o) or step
     return Conclude(restored_outcome(o, "Restored", f"volume {volume.id} ({volume.name}) is restored"))
 

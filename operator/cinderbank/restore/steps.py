@@ -60,7 +60,7 @@ class OnDelete(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class ClaimRequest:
-    """`spec.target.persistentVolumeClaim`. Unset values default to those of the backed-up claim."""
+    """`spec.target.persistentVolumeClaim`. Unset values default to those of the backed-up PVC."""
 
     name: str
     storage_class: str | None = None
@@ -102,10 +102,10 @@ class RestoreRequest(Request):
     claim: ClaimRequest | None = None
     on_delete: OnDelete = OnDelete.DETACH
     warnings: tuple[Warned, ...] = ()
-    """What the plan that chose `backup_id` has warned of."""
+    """The warnings of the plan that chose `backup_id`."""
     undoes: Undone | None = None
     empty_in_bank: str | None = None
-    """The id of the bank that may prove that the claim has no backup. It then gets an empty volume."""
+    """The id of the bank that may prove that the PVC has no backup. It then gets an empty volume."""
     standby: StandbyMode = field(default=StandbyMode.AUTO, kw_only=True)
 
     @property
@@ -136,9 +136,9 @@ class RestoreMemory(Memory):
     """How the new volume must be encrypted, if the backup has the plain text of an encrypted volume."""
     swap: Swap | None = None
     target_gib: int | None = None
-    """Size of the new volume, if its claim needs more than was requested."""
+    """Size of the new volume, if its PVC needs more than was requested."""
     is_empty: bool | None = None
-    """True if the claim gets an empty volume."""
+    """True if the PVC gets an empty volume."""
     standby: StandbyUse | None = field(default=None, kw_only=True)
 
     @property
@@ -147,38 +147,36 @@ class RestoreMemory(Memory):
 
 
 def target_gib(request: RestoreRequest, memory: RestoreMemory) -> int:
-    """Size of the new volume, once the backup is pinned."""
+    """Return the size of the new volume. The backup must have been pinned."""
     return memory.target_gib or request.size_gib or size_gib(memory.size_bytes or 0)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RestoreContext(TickContext):
-    """What the tick of a restore in a cluster works with."""
-
     standbys: Standbys | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SwapContext(RestoreContext):
-    """What the tick of a restore into a claim works with."""
+    """The reconciliation context of any restore into a PVC."""
 
     peers: Callable[[], Sequence[Peer]]
-    """The restores with the same claim or set, this one included."""
+    """The restores with the same PVC or set, this one included."""
     find_undone: Callable[[str], Undone | None]
     """Reads the VolumeRestore of this name. None unless it has ended."""
 
 
 @dataclass(frozen=True, slots=True)
 class Surroundings:
-    """What the cluster offers a claim."""
+    """The StorageClass and the node zones that apply to a PVC."""
 
     storage_class: ClassFacts | None = None
     is_class_hidden: bool = False
-    """True if the operator may not read it."""
+    """True if the operator may not read the StorageClass."""
     node_zones: frozenset[str] | None = None
     """Those of Cinder's zones that have nodes. None if that is not known, or does not matter."""
     selected_zone: str = ""
-    """The zone of the node that the first Pod of the claim waits on."""
+    """The zone of the node that the first Pod of the PVC waits on."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -192,39 +190,37 @@ class RestoreObserved(Observed):
     offered: Offered | None = None
     """Volume types and zones of this cloud. Observed once, just before the backup is pinned."""
     survey: Survey | None = None
-    """Observed at the same time."""
+    """Observed together with `offered`."""
     drill_images: Sequence[ImageFacts] = ()
     """For a drill: the images through which its scratch volume is read back."""
     snapshots: Sequence[SnapshotFacts] = field(default=(), kw_only=True)
     """Only for a restore that version 0.1.0 has begun to flatten."""
     secrets: Sequence[str] = ()
-    """Ids of our secrets in the key manager. Like the next two fields, observed only if the backup is of an encrypted
-    volume."""
+    """The IDs of our secrets in the key manager. Like the next two fields, observed only for encrypted volumes."""
     encryptions: Mapping[VolumeId, VolumeEncryption | None] = field(default_factory=dict)
     """How the new volumes are encrypted."""
     secrets_error: CinderbankError | None = None
     """Why secrets and encryptions could not be read. The clean-up continues without them as far as possible."""
     claim: ClaimFacts | None = None
-    """The requested claim. Like the PersistentVolume for it, observed only if a claim was requested."""
+    """The requested PVC. Like the PersistentVolume for it, observed only if a PVC was requested."""
     persistent_volume: PersistentVolumeFacts | None = None
     has_nodes_in_zone: bool = False
-    """True if the CSI driver reports a node in the zone of the new volume. Observed only just before the
-    PersistentVolume is created."""
+    """True if the CSI driver has a node in the volume's zone. Observed just before the PersistentVolume is created."""
     around: Surroundings = Surroundings()
     old_volume: PersistentVolumeFacts | None = None
-    """With the mode Replace: the volume that spec names as the old one, if it is of this claim."""
+    """With the mode Replace: the volume that spec names as the old one, if it is of this PVC."""
     pods: Sequence[PodFacts] = ()
-    """With the mode Replace: those that use the claim. Observed for the plan, and once the set is ready to commit."""
+    """With the mode Replace: the PVC's Pods. Observed for the plan, and once the set is ready to commit."""
     peers: Sequence[Peer] = ()
     undone: Undone | None = None
     kept_volume: VolumeFacts | None = None
     """For an undo: the Cinder volume of `persistent_volume`. It is not among `volumes`, which a clean-up deletes."""
     doubt: str | None = None
-    """Why the bank may have a backup of the claim; empty if it has none. None if that was not asked."""
+    """Why the bank may have a backup of the PVC; empty if it has none. None if that was not checked."""
     checks: SwapChecks | None = None
-    """With the mode Replace. Observed for the plan, and before the claim is deleted."""
+    """With the mode Replace. Observed for the plan, and before the PVC is deleted."""
     cloud_failure: str = ""
-    """Why a committed swap has not been able to read its new volume for minutes."""
+    """Why a committed rollback has not been able to read its new volume for minutes."""
     offers: Sequence[Offer] = field(default=(), kw_only=True)
     """For the plan: the standby volumes of the source. Later only the chosen one."""
     leased: VolumeFacts | None = field(default=None, kw_only=True)
@@ -236,7 +232,7 @@ class RestoreObserved(Observed):
 
     @property
     def new_volume_name(self) -> str:
-        """The name of the PersistentVolume that the claim gets. Empty if an undo has not found it."""
+        """The name of the PersistentVolume that the PVC gets. Empty if an undo has not found it."""
         if self.request.undoes is None:
             return intents.persistent_volume_name(self.identity.uid)
         planned = self.memory.claim
@@ -249,7 +245,7 @@ class RestoreObserved(Observed):
 
     @property
     def backup_id(self) -> BackupId:
-        """Once the backup is determined, its id does not change."""
+        """The ID of the backup to restore. Once it is persisted, it does not change."""
         return self.memory.backup_id or self.request.backup_id
 
     @property
@@ -269,12 +265,12 @@ def id_of(target: ImageId | Device | RbdVolume) -> str:
 
 
 def is_about_metadata(error: CinderbankError) -> bool:
-    """True if Cinder has refused a whole request for an entry of its metadata. image_properties.py then sets each by itself."""
+    """Return True if Cinder refused a request for its metadata. `image_properties` then sets each entry alone."""
     return error.status_code in (400, 413) and "metadata" in error.message.lower()
 
 
 def require_backup(o: RestoreObserved, ended: TransferSucceeded) -> None:
-    """Raises DataCorrupt unless the transfer has moved the content of the pinned backup."""
+    """Raise DataCorrupt unless the transfer has moved the content of the pinned backup."""
     if ended.content_hash != o.memory.content_hash:
         raise DataCorrupt(
             "the data read from the bank does not match the backup's manifest ("
@@ -287,7 +283,7 @@ def require_backup(o: RestoreObserved, ended: TransferSucceeded) -> None:
 
 @dataclass(frozen=True, slots=True)
 class Resolve(Step):
-    """Remember which backup the selector found."""
+    """Record which backup the selector found."""
 
     chosen: Chosen
 
@@ -309,8 +305,7 @@ class Resolve(Step):
 
 @dataclass(frozen=True, slots=True)
 class PinBackup(Step):
-    """Remember the backup, its transport, type and zone of the new volume, the properties of its claim, so
-    that later changes do not affect them, and for a dry run the plan."""
+    """Record the backup, transport, placement, PVC and dry-run plan, so that later changes do not affect them."""
 
     found: BackupDescription
     choice: TransportChoice
@@ -323,12 +318,12 @@ class PinBackup(Step):
     def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
         found, bank_name = self.found, o.request.bank_name
         context.records.event(self.choice.reason, self.choice.message)
-        named = "spec.source names this backup"
+        message = "spec.source names this backup"
         resolved = memory.resolved or Resolved(
-            found.backup_id, bank_name, found.site, found.snapshot_at, "Named", named, o.request.warnings
+            found.backup_id, bank_name, found.site, found.snapshot_at, "Named", message, o.request.warnings
         )
-        for warned in (*resolved.warnings, *self.placement.warnings):
-            context.records.event(warned.reason, warned.message, warning=True)
+        for warning in (*resolved.warnings, *self.placement.warnings):
+            context.records.event(warning.reason, warning.message, warning=True)
         return replace(
             with_choice(memory, self.choice),
             backup_id=found.backup_id,
@@ -364,11 +359,11 @@ class PinReader(Effect):
 
 @dataclass(frozen=True, slots=True)
 class UnpinReader(Effect):
-    """Remove that protection."""
+    """Remove the pin that protects the backup's data in the bank."""
 
     intent = intents.UNPIN
     is_optional: bool = False
-    """True if the pin may be left to garbage collection when the bank does not cooperate."""
+    """True if the pin may be left to garbage collection when the bank keeps failing."""
 
     def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
         try:
@@ -422,7 +417,7 @@ class StartTransfer(Effect):
 
 @dataclass(frozen=True, slots=True)
 class ProveImage(Step):
-    """Remember that this image contains the backup's data, except for the ranges in `lost`."""
+    """Record that this image contains the backup's data, except for the ranges in `lost`."""
 
     image_id: ImageId
     lost: LostRanges | None = None
@@ -457,7 +452,7 @@ class CreateVolume(Effect):
         try:
             volume = create(metadata=self.metadata)
         except CinderbankError as error:
-            if self.image_id is None or not is_about_metadata(error):  # an empty one has nothing of a backup
+            if self.image_id is None or not is_about_metadata(error):  # an empty volume has no backed-up metadata
                 raise
             volume = create(metadata=intents.only_tags(self.metadata))
         return intents.answered(memory, self.intent, volume.id)

@@ -15,7 +15,7 @@ from cinderbank.runs.intents import UNFINISHED
 
 
 def as_unfinished(o: RestoreObserved, wanted: CreateVolume) -> CreateVolume:
-    """The empty volume to create. It has only our tags, so that nobody selects it by the metadata of its source."""
+    """Mark the volume to create as unfinished. It gets only our tags, so nobody selects it by its source's metadata."""
     name = wanted.name if o.request.drill else _unfinished_name(o)
     return replace(wanted, name=name, metadata={**intents.only_tags(wanted.metadata), UNFINISHED: "true"})
 
@@ -25,12 +25,12 @@ def _unfinished_name(o: RestoreObserved) -> str:
 
 
 def unfinished(o: RestoreObserved) -> list[VolumeFacts]:
-    """Either mark is enough, because others may change names and metadata."""
+    """Return the volumes with the unfinished tag or name. Either is enough, because others may change them."""
     return [each for each in o.volumes if UNFINISHED in each.metadata or each.name == _unfinished_name(o)]
 
 
 def with_own_volumes(o: RestoreObserved) -> RestoreObserved:
-    """Excludes finished volumes that this run has not written: a copy, or the result from before its status was emptied.
+    """Exclude finished volumes that this run has not written: a copy, or the result from before its status was emptied.
     They may be in use, so they must be neither overwritten nor deleted."""
     if not o.memory.is_direct or o.request.drill:
         return o

@@ -23,20 +23,20 @@ def cleaning_seconds(o: Observed) -> float:
 
 
 def ends_empty_handed(o: Observed) -> bool:
-    """True for a run that is canceled or deleted, and has created nothing. No service that is down or refuses may hold it up."""
+    """Return True for a canceled or deleted run that has created nothing. No failing service may delay its end."""
     return o.is_canceled and intents.has_nothing_in_cloud(o.memory)
 
 
 def is_hopeless(error: CinderbankError, memory: Memory) -> bool:
-    """True if an optional step of a clean-up is not worth another try after this error. Only a run that has created
-    nothing does not wait for the end of an outage."""
+    """Return True if an optional clean-up step should not be retried after this error. During an outage, only a run
+    that has created nothing gives up."""
     is_lasting = memory.failures + 1 >= STUBBORN_TRIES
     return isinstance(error, Permanent) or (is_lasting and intents.has_nothing_in_cloud(memory))
 
 
 def if_readable(seen: L, read: Callable[[L], L], kind: str = "") -> L:
-    """`read(seen)`. If that fails in a late clean-up, `seen` with the error in `unread`; if the run has nothing to
-    clean up, `seen`; else the error is raised. `kind` is that of the `Temporary` that it reads."""
+    """Return the observation as `read` extends it with resources of `kind`. Ignore an error if the run has nothing to
+    clean up, record it in `unread` if the clean-up is overdue, and otherwise raise it."""
     try:
         return read(seen)
     except CinderbankError as error:
@@ -48,13 +48,10 @@ def if_readable(seen: L, read: Callable[[L], L], kind: str = "") -> L:
 
 
 def each_of(o: Observed, *steps: Step | None) -> Step | None:
-    """One of `steps`, which MUST be safe in any order, and with parts of `o` unread. None only if all was read and
-    nothing is left to do.
-
-    At first it is the first one. Later a wait lets the effects behind it pass, and effects that fail take turns.
-    """
-    left = [step for step in steps if step is not None]
-    effects = [step for step in left if isinstance(step, Effect)]
+    """Return the first of `steps`, or None if everything was read and nothing remains. An overdue clean-up skips waits
+    and rotates through failing effects, so the steps must be safe in any order, and with parts of `o` unread."""
+    pending = [step for step in steps if step is not None]
+    effects = [step for step in pending if isinstance(step, Effect)]
     if effects and cleaning_seconds(o) >= IN_ORDER_SECONDS:
         return effects[o.memory.failures % len(effects)]
-    return BackOff(o.unread) if o.unread else next(iter(left), None)
+    return BackOff(o.unread) if o.unread else next(iter(pending), None)

@@ -49,8 +49,6 @@ PHASE_MESSAGES = {
 
 @dataclass(frozen=True, slots=True)
 class Situation:
-    """The input of all conditions."""
-
     memory: Any
     deleting: bool
     working_reason: str
@@ -58,21 +56,18 @@ class Situation:
     working_message: str
     temporaries: Sequence[Temporary] = ()
     is_observed: bool = True
-    """False if the cloud could not be read. `temporaries` are then those that memory knows; some may be deleted."""
+    """False if the cloud could not be read. `temporaries` then come from the persisted state, and may be deleted."""
 
 
 def phase_of(memory: Memory, deleting: bool, phases: Sequence[tuple[str, Phase]]) -> Phase:
-    """The phase, from the last step that was begun. `phases` lists the steps from the last one back.
-
-    A step that is repeated does not move the phase back. Queued is the exception: it is shown while the run waits for its
-    turn or for a free slot.
-    """
+    """Return the phase of the furthest step that has begun. `phases` lists the steps in reverse order. Repeating a step
+    does not move the phase back, but Queued is shown whenever the run waits in the queue or for a job slot."""
     if deleting:
         return Phase.DELETING
     if memory.outcome is not None:
         return memory.outcome.phase if memory.outcome.final else Phase.CLEANING_UP
-    trouble = memory.current_error
-    if trouble is not None and trouble.reason == NO_TRANSFER_SLOT:
+    error = memory.current_error
+    if error is not None and error.reason == NO_TRANSFER_SLOT:
         return Phase.QUEUED
     phase = next((phase for step, phase in phases if intents.find(memory, step)), Phase.PENDING)
     # With a direct transport, the new volume of a restore comes before the transfer.
@@ -87,33 +82,33 @@ def phase_message(memory: Memory, phase: Phase) -> str:
 
 
 def kstatus(s: Situation) -> tuple[Condition, ...]:
-    outcome, trouble = s.memory.outcome, s.memory.current_error
+    outcome, error = s.memory.outcome, s.memory.current_error
     if s.working_reason == HELD:
         return stalled(HELD, s.working_message)
-    if s.deleting and trouble is not None:
-        return stalled(trouble.reason, trouble.message)
+    if s.deleting and error is not None:
+        return stalled(error.reason, error.message)
     cause = cause_of(s.memory)
     if s.deleting and cause is not None and is_lasting(s.memory):
         return stalled(cause.reason, cause.message)
     if outcome is not None:
         return _after(s, outcome)
-    needs_person = trouble is not None and needs_human(trouble.reason, retryable=trouble.retryable)
+    needs_person = error is not None and needs_human(error.reason, retryable=error.retryable)
     is_stalled = needs_person or (cause is not None and (cause.needs_person or is_lasting(s.memory)))
     return (stalled if is_stalled else reconciling)(*_doing(s))
 
 
 def _after(s: Situation, outcome: Outcome) -> tuple[Condition, ...]:
-    is_safe, (_, doing) = outcome.phase is Phase.COMPLETED, _doing(s)
+    is_completed, (_, activity) = outcome.phase is Phase.COMPLETED, _doing(s)
     if outcome.final:
-        return (ready if is_safe else stalled)(outcome.reason, outcome.message)
-    if is_safe and (is_stubborn(s.memory) or is_lasting(s.memory)):
+        return (ready if is_completed else stalled)(outcome.reason, outcome.message)
+    if is_completed and (is_stubborn(s.memory) or is_lasting(s.memory)):
         return ready(outcome.reason, f"{outcome.message}; the clean-up still fails")
-    message = outcome.message if doing in outcome.message else f"{outcome.message}; {doing}"
+    message = outcome.message if activity in outcome.message else f"{outcome.message}; {activity}"
     return stalled(outcome.reason, message) if is_lasting(s.memory) else reconciling("CleaningUp", message)
 
 
 def _doing(s: Situation) -> tuple[str, str]:
-    """Reason and message of what holds the run up, or else of its work."""
+    """Return the reason and message of whatever delays the run, or else of its current work."""
     found = s.memory.current_error or cause_of(s.memory)
     return (s.working_reason, s.working_message) if found is None else (found.reason, found.message)
 
@@ -148,7 +143,7 @@ def retrying(error: CinderbankError) -> tuple[Condition, ...]:
 
 
 def blocked(error: CinderbankError) -> tuple[Condition, ...]:
-    """Stalled if someone has to correct something, else Reconciling."""
+    """Return the conditions for an error: Stalled if someone has to correct something, else Reconciling."""
     if needs_human(error.reason, retryable=isinstance(error, Retryable)):
         return stalled(error.reason, error.message)
     return retrying(error)
@@ -157,31 +152,33 @@ def blocked(error: CinderbankError) -> tuple[Condition, ...]:
 def accepted(s: Situation) -> Condition:
     if s.memory.source is not None or s.memory.claim is not None:
         return Condition("Accepted", "True", "Accepted", "everything that the spec refers to was found")
-    outcome, trouble = s.memory.outcome, s.memory.current_error
+    outcome, error = s.memory.outcome, s.memory.current_error
     if outcome is not None:
         return Condition("Accepted", "False", outcome.reason, outcome.message)
-    if trouble is not None:
-        return Condition("Accepted", "False", trouble.reason, trouble.message)
+    if error is not None:
+        return Condition("Accepted", "False", error.reason, error.message)
     return Condition("Accepted", "Unknown", "Pending", "not checked yet")
 
 
 def cleaned_up(s: Situation) -> Condition:
-    outcome, left = s.memory.outcome, ", ".join(f"{t.kind} {t.id}" for t in s.temporaries)
+    outcome, remaining = s.memory.outcome, ", ".join(f"{t.kind} {t.id}" for t in s.temporaries)
     if s.memory.is_final and intents.has_lost(s.memory):
         message = "the cloud did not answer a request. If it still takes effect within an hour, its result is deleted"
-        return Condition("CleanedUp", "False", "Settling", f"{message}. Remaining: {left}" if left else message)
+        return Condition(
+            "CleanedUp", "False", "Settling", f"{message}. Remaining: {remaining}" if remaining else message
+        )
     if s.memory.is_final:
         return Condition("CleanedUp", "True", "CleanedUp", "no temporary resource is left in the cloud")
     if outcome is None:
-        if not left and not s.is_observed and any(intents.find(s.memory, step) for step in intents.MADE_IN_CLOUD):
+        if not remaining and not s.is_observed and any(intents.find(s.memory, step) for step in intents.MADE_IN_CLOUD):
             return Condition(
                 "CleanedUp", "Unknown", "NotObserved", "the cloud cannot be read, and a resource may have been created"
             )
-        if not left:
+        if not remaining:
             return Condition("CleanedUp", "True", "NothingTemporary", "there are no temporary resources")
-        return Condition("CleanedUp", "False", "InUse", f"in use: {left}")
-    delay = s.memory.delay  # that of a run which was given up is older than its clean-up
+        return Condition("CleanedUp", "False", "InUse", f"in use: {remaining}")
+    delay = s.memory.delay  # if the run timed out, its delay predates the clean-up
     is_late = delay is not None and (delay.at - outcome.at).total_seconds() >= IN_ORDER_SECONDS and is_lasting(s.memory)
     reason = "CleanUpFailing" if is_stubborn(s.memory) or is_late else "CleaningUp"
-    parts = (f"remaining: {left}" if left else "", _doing(s)[1])
+    parts = (f"remaining: {remaining}" if remaining else "", _doing(s)[1])
     return Condition("CleanedUp", "False", reason, "; ".join(part for part in parts if part))

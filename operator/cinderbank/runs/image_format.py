@@ -38,8 +38,7 @@ GLANCE_IS_FASTER = "GlanceIsFaster"
 WITH_RAW = "; continuing with a raw image"
 
 REFUSED_AS_RAW = frozenset({"qcow2", "vmdk", "vhd", "vpc", "vhdx", "vdi", "qed"})
-"""If a raw image has such a content, Cinder creates no volume from it (measured, cinder 29). It copies LUKS
-unchanged."""
+"""Cinder creates no volume from a raw image with such content (measured, cinder 29). It copies LUKS unchanged."""
 
 MOSTLY_USED = 0.9
 """If more of the volume is used, the conversion costs more time than it saves. Measured, upload and download of 2 GiB:
@@ -47,7 +46,7 @@ half full raw 22 s, vdi 11 s; full raw 21 s, vdi 26 s (docs/adr/0008-vdi-for-bac
 
 
 def for_backup(asked: Transport, previous: BackupDescription | None) -> TransportChoice:
-    """The choice before the first upload; see the table above."""
+    """Choose the image format for a backup, from spec.transport (`asked`) and the volume's previous backup."""
     if not asked.allows_any_format:
         return _requested(asked)
     if previous is None or previous.data_bytes is None:
@@ -69,15 +68,12 @@ def for_backup(asked: Transport, previous: BackupDescription | None) -> Transpor
 def for_restore(
     asked: Transport, *, size_bytes: int, data_bytes: int | None, content_format: str | None, target_gib: int
 ) -> TransportChoice:
-    """The choice when the backup is pinned. If it is unknown how much data a backup has, it counts as full.
-
-    Raises InvalidSpec (TargetTooSmall, ContentIsImage) if the new volume could not be created in the end. The message
-    names the field to change.
-    """
+    """Choose the image format for a restore whose spec.transport is `asked`. Unknown `data_bytes` count as a full
+    volume. Raise InvalidSpec, with the field to change, if Cinder could not create the new volume from the image."""
     data = size_bytes if data_bytes is None else min(data_bytes, size_bytes)
     needed_gib = -(-max_qcow2_length_bytes(size_bytes, data) // GIB)
     fits = needed_gib <= target_gib
-    larger = f"set spec.target.sizeGiB: {needed_gib} in a new VolumeRestore"
+    advice = f"set spec.target.sizeGiB: {needed_gib} in a new VolumeRestore"
     if content_format in REFUSED_AS_RAW and asked is not Transport.QCOW2:
         raise InvalidSpec(
             f"the backup's content looks like a {content_format} image. Cinder creates no volume from a raw "
@@ -94,28 +90,30 @@ def for_restore(
         return TransportChoice(Transport.RAW, "SizeNotInSectors", message)
     if fits:
         return TransportChoice(Transport.QCOW2, "OnlyUsedData", "only used data is transferred")
-    large = (
+    problem = (
         f"the backup has so much data that its qcow2 image may need {needed_gib} GiB, and Cinder creates no "
         f"volume of {target_gib} GiB from it"
     )
     if asked is Transport.QCOW2:
-        raise InvalidSpec(f"spec.transport is Qcow2: {large}. {larger[0].upper()}{larger[1:]}", reason="TargetTooSmall")
-    return TransportChoice(Transport.RAW, "NearlyFull", large)
+        raise InvalidSpec(
+            f"spec.transport is Qcow2: {problem}. {advice[0].upper()}{advice[1:]}", reason="TargetTooSmall"
+        )
+    return TransportChoice(Transport.RAW, "NearlyFull", problem)
 
 
-def _requested(asked: Transport) -> TransportChoice:
-    return TransportChoice(asked, "Requested", f"spec.transport is {asked}")
+def _requested(requested: Transport) -> TransportChoice:
+    return TransportChoice(requested, "Requested", f"spec.transport is {requested}")
 
 
 def fallback(asked: Transport, chosen: Transport | None, reason: str, what: str) -> TransportChoice | None:
-    """Raw instead of the format that Auto chose. None if the user requested the format, or if it is Raw already."""
+    """Return Raw in place of the format that Auto chose, or None if the user requested the format or it is Raw."""
     if not asked.allows_any_format or chosen is None or not chosen.is_sparse:
         return None
     return TransportChoice(Transport.RAW, reason, what + WITH_RAW)
 
 
 def fallen_back(memory: M, choice: TransportChoice) -> M:
-    """Memory that continues with `choice`. Failures with the earlier transport do not count."""
+    """Return the state that continues with `choice`. Failures with the earlier transport no longer count."""
     for step in (intents.IMAGE, intents.VOLUME, intents.DRILL_IMAGE):
         memory = intents.tries_reset(memory, step)
     return with_choice(memory, choice)
@@ -127,12 +125,12 @@ def with_choice(memory: M, choice: TransportChoice) -> M:
 
 
 def is_shortcut(memory: Memory) -> bool:
-    """True if version 0.3.0 sent the run through Glance although it could have a device (runs/compat.py)."""
+    """Return True if version 0.3.0 chose Glance although a device was possible (runs/compat.py)."""
     return memory.no_device is not None and memory.no_device.reason == GLANCE_IS_FASTER
 
 
 def with_way_out(message: str, asked: Transport) -> str:
-    """The error message, with advice to use another transport if the user requested this one."""
+    """Return the error message, with advice to use another transport if the user requested a sparse format."""
     if asked.is_sparse:
         return f"{message}. spec.transport is {asked}: create a new object with transport Raw or Auto"
     return message

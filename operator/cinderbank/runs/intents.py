@@ -1,6 +1,6 @@
 """Intents: the record of what was begun, and the tags and names by which it is found again.
 
-An intent is written into the object's status before an effect. If the answer to a create was lost, the resource may
+An intent is written into the object's status before an effect. If the response to a create was lost, the resource may
 still appear. Within SETTLE_SECONDS of the intent "not found" therefore means wait; after that, the create did not
 take effect. The clean-up waits for the same time, so that it also deletes a resource that appears late.
 
@@ -69,8 +69,7 @@ def find(memory: Memory, step: str) -> Intent | None:
 
 
 def put(memory: M, intent: Intent) -> M:
-    """Memory with this intent in place of the one for the same step. The order is kept, so that an unchanged status
-    stays equal."""
+    """Return the state with `intent` added or replaced. Keep the order, so that an unchanged status stays equal."""
     old = find(memory, intent.step)
     if old is None:
         return replace(memory, intents=(*memory.intents, intent))
@@ -82,11 +81,8 @@ def drop(memory: M, step: str) -> M:
 
 
 def begun(memory: M, step: str, now: datetime, *, creates: bool) -> M:
-    """Memory after `step` began.
-
-    A repeated create counts as a further try only if an earlier one is known to have created something. A request that
-    never arrived cost nothing and says nothing about the cloud.
-    """
+    """Return the state with a new intent for `step`. A repeated create counts as another try only if the previous one
+    is known to have created something: a request that never arrived cost nothing and proves nothing about the cloud."""
     old = find(memory, step)
     tries = 1
     if old is not None:
@@ -98,20 +94,21 @@ def begun(memory: M, step: str, now: datetime, *, creates: bool) -> M:
 
 
 def track_since(memory: M, step: str, now: datetime, *, holds: bool) -> M:
-    """Memory in which the intent `step` says since when a condition holds. It is removed when the condition ends."""
+    """Return the state in which the intent `step` records since when a condition `holds`. Drop it when that ends."""
     if not holds:
         return drop(memory, step)
     return memory if find(memory, step) else begun(memory, step, now, creates=False)
 
 
 def ended(memory: M, step: str, now: datetime, *, is_known: bool) -> M:
-    """Memory after the request of `step` returned or failed. `is_known` is true if its result is known."""
+    """Record the end of the request of `step`. Unless its result `is_known`, it stays lost, and settles from `now`."""
     return _with_lost(memory, step, -1) if is_known else _changed(memory, step, at=now)
 
 
-def _with_lost(memory: M, step: str, more: int, now: datetime | None = None) -> M:
+def _with_lost(memory: M, step: str, delta: int, now: datetime | None = None) -> M:
+    """Return the state with `delta` added to the number of unanswered create requests of `step`."""
     old = find(memory, LOST + step)
-    count = more if old is None else old.tries + more
+    count = delta if old is None else old.tries + delta
     if count <= 0:
         return drop(memory, LOST + step)
     at = now or (None if old is None else old.at)
@@ -119,12 +116,12 @@ def _with_lost(memory: M, step: str, more: int, now: datetime | None = None) -> 
 
 
 def has_lost(memory: Memory) -> bool:
-    """True if the memory has an unanswered create, however old."""
+    """Return True if a create request got no response, however long ago."""
     return any(each.step.startswith(LOST) for each in memory.intents)
 
 
 def lost(memory: Memory, now: datetime) -> tuple[Intent, ...]:
-    """Unanswered requests that may still take effect."""
+    """Return the intents of unanswered requests that may still take effect."""
     return tuple(
         each for each in memory.intents if each.step.startswith(LOST) and age_seconds(each, now) < LATE_SECONDS
     )
@@ -136,17 +133,17 @@ def _changed(memory: M, step: str, **changes: Any) -> M:
 
 
 def answered(memory: M, step: str, resource_id: str) -> M:
-    """Memory with the id that the cloud returned. It is saved before anything waits for the resource."""
+    """Return the state with the ID that the cloud returned. It is saved before anything waits for the resource."""
     return _changed(memory, step, resource_id=resource_id)
 
 
 def done(memory: M, step: str) -> M:
-    """Memory after the effect of `step` was confirmed."""
+    """Return the state in which the effect of `step` is confirmed."""
     return _changed(memory, step, seen=True)
 
 
 def is_for(memory: Memory, step: str, resource_id: str | None) -> bool:
-    """True if the latest intent of `step` names this resource."""
+    """Return True if the latest intent of `step` names this resource."""
     intent = find(memory, step)
     return intent is not None and intent.resource_id == resource_id
 
@@ -157,20 +154,20 @@ def is_done(memory: Memory, step: str) -> bool:
 
 
 def listed(memory: M, step: str, ids: Iterable[str]) -> M:
-    """Memory after a listing that returned the resources `ids` of `step`, oldest first."""
+    """Confirm the intent of `step` if a listing shows its resource. `ids` are the listed resources, oldest first."""
     found = list(ids)
     intent = find(memory, step)
     if intent is None or not found:
         return memory
     if intent.resource_id and intent.resource_id not in found:
-        return memory  # an older one; the one whose id was returned has not appeared yet
+        return memory  # these are from earlier tries; the latest resource has not appeared yet
     if not intent.resource_id:
         memory = _with_lost(memory, step, -1)
     return put(memory, replace(intent, resource_id=intent.resource_id or found[-1], seen=True))
 
 
 def unsettled_seconds(memory: Memory, step: str, now: datetime) -> float:
-    """How much longer the effect of `step` may still appear. 0 if it was seen, or never begun."""
+    """Return how much longer the effect of `step` may take to appear, or 0 if it is confirmed or never began."""
     intent = find(memory, step)
     if intent is None or intent.seen:
         return 0.0
@@ -178,13 +175,12 @@ def unsettled_seconds(memory: Memory, step: str, now: datetime) -> float:
 
 
 def age_seconds(intent: Intent, now: datetime) -> float:
-    """Seconds since the intent. Never negative: a clock that was set back must not cause an endless wait."""
+    """Return the age of the intent, but at least 0: a clock that was set back must not cause an endless wait."""
     return max(0.0, (now - intent.at).total_seconds())
 
 
 def without_future(memory: M, now: datetime) -> M:
-    """Memory without times in the future, which were written while the clock was wrong. An intent from the future counts
-    as begun now, and its back-off as over."""
+    """Return the state with future times, which a wrong clock wrote, set to `now`. A back-off from then is ended."""
     error, begun_at = memory.last_error, memory.started_at
     if error is not None and error.at > now:
         memory = replace(memory, next_try_at=None)
@@ -201,19 +197,19 @@ def tries(memory: Memory, step: str) -> int:
 
 
 def made_something(memory: Memory, step: str) -> bool:
-    """True if the latest try of this step is known to have created something, whether or not it still exists."""
+    """Return True if the latest try of `step` is known to have created a resource, even if that is gone now."""
     intent = find(memory, step)
     return intent is not None and (intent.seen or bool(intent.resource_id))
 
 
 def has_created(memory: Memory) -> bool:
-    """True if the run has, or may have, created something in the cloud."""
+    """Return True if the run has, or may have, created something in the cloud."""
     return has_lost(memory) or any(made_something(memory, step) for step in MADE_IN_CLOUD)
 
 
 def has_nothing_in_cloud(memory: Memory) -> bool:
-    """True if the memory proves that the run has created nothing in the cloud or in the cluster: it has only waited,
-    announced itself in the bank, or had its first create refused."""
+    """Return True if the state proves that the run has created nothing in the cloud or the cluster: it has only waited,
+    written a session or pin to the bank, or had its first create refused."""
     return not has_created(memory) and all(
         each.step in _OUTSIDE_CLOUD
         or each.step.startswith("quota-")
@@ -223,22 +219,18 @@ def has_nothing_in_cloud(memory: Memory) -> bool:
 
 
 def tries_reset(memory: M, step: str) -> M:
-    """Memory with the tries of `step` reset to 0, and otherwise unchanged."""
     return _changed(memory, step, tries=0)
 
 
 def delete_begun(memory: M, step: str, resource_id: str, now: datetime) -> M:
-    """Memory after the delete of this resource began. Repeated deletes of the same resource are counted."""
+    """Return the state with an intent to delete this resource. Repeated deletes of the same resource are counted."""
     repeats = tries(memory, step) if is_for(memory, step, resource_id) else 0
     return put(memory, Intent(step=step, at=now, tries=repeats + 1, resource_id=resource_id))
 
 
-# Names and tags of the resources that are created in a cloud. They depend only on the backup's id or the
-# restore's uid.
-#
-# They find a resource after a lost answer or a restart, so they MUST never change while an object is in
-# progress. A tag is a metadata entry. An image made by upload-to-image cannot have one, so its name serves
-# as the tag.
+# The names and tags of cloud resources depend only on the backup's ID or the restore's UID. They identify a resource
+# after a lost response or a restart, so they must never change while an object is in progress. A tag is a metadata
+# entry. An image from upload-to-image cannot have one, so its name serves as the tag.
 
 BACKUP_TAG = "cinderbank.io/backup-id"
 """On the snapshot and the temporary volume of a backup."""
@@ -250,12 +242,10 @@ CREATOR_TAG = "cinderbank.io/backup-uid"
 """On a snapshot that may be read from Ceph. The value is the uid of its VolumeBackup, which no status can change."""
 
 RESTORE_TAG = "cinderbank.io/restore-uid"
-"""On the volume that a restore creates, and as a label on its PersistentVolume and claim. It stays there and shows where
-    they came from."""
+"""On the volume that a restore creates, and as a label on its PersistentVolume and PVC. It stays as provenance."""
 
 DRILL_TAG = "cinderbank.io/drill"
-"""On the scratch volume of a restore drill, in addition to RESTORE_TAG. It marks a volume that is deleted automatically.
-    The value is the backup's id."""
+"""On a drill's scratch volume, with `RESTORE_TAG`. It marks the volume for deletion. The value is the backup's ID."""
 
 UNFINISHED = "cinderbank.io/unfinished"
 """On the volume of a restore that is written as a device, until it is complete."""
@@ -267,9 +257,11 @@ TAG_PREFIX = "cinderbank.io/"
 
 
 def is_temporary(volume: VolumeFacts) -> bool:
-    """True for the temporary volume of a backup, the scratch volume of a drill, an unfinished restore and a standby."""
-    has = volume.metadata
-    return BACKUP_TAG in has or UNFINISHED in has or STANDBY_TAG in has or (DRILL_TAG in has and RESTORE_TAG in has)
+    """Return True for a backup's temporary volume, a drill's scratch volume, an unfinished restore or a standby."""
+    tags = volume.metadata
+    return (
+        BACKUP_TAG in tags or UNFINISHED in tags or STANDBY_TAG in tags or (DRILL_TAG in tags and RESTORE_TAG in tags)
+    )
 
 
 def snapshot_name(backup_id: BackupId) -> str:
@@ -289,17 +281,17 @@ def restore_image_name(uid: str) -> str:
 
 
 def drill_volume_name(uid: str) -> str:
-    """Name of a drill's scratch volume. A drill deletes only volumes with this name and both tags."""
+    """Return the name of a drill's scratch volume. A drill deletes only volumes with this name and both tags."""
     return f"cinderbank-drill-{uid}-volume"
 
 
 def drill_image_name(uid: str) -> str:
-    """Name of the image through which the scratch volume is read back."""
+    """Return the name of the image through which the scratch volume is read back."""
     return f"cinderbank-drill-{uid}-image"
 
 
 def persistent_volume_name(uid: str) -> str:
-    """Name of the PersistentVolume that a restore creates."""
+    """Return the name of the PersistentVolume that a restore creates."""
     return f"restored-{uid}"
 
 
@@ -308,5 +300,5 @@ def only_tags(metadata: Mapping[str, str]) -> dict[str, str]:
 
 
 def without_tags(metadata: Mapping[str, str]) -> dict[str, str]:
-    """Metadata without cinderbank's own keys, so that a new volume does not inherit the tags of its source."""
+    """Return the metadata without cinderbank's keys, so that a new volume does not inherit its source's tags."""
     return {key: value for key, value in metadata.items() if not key.startswith(TAG_PREFIX)}

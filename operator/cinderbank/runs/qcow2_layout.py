@@ -12,18 +12,16 @@ SECTOR_BYTES = 512
 
 
 def qcow2_cluster_bytes(chunk_bytes: int) -> int:
-    """How many bytes one bit of an allocation map stands for, within the usual sizes (at least 512)."""
+    """Return the cluster size: the bytes per bit of a chunk's allocation map, limited to 512 bytes to 64 KiB."""
     return max(SECTOR_BYTES, min(CLUSTER_BYTES, chunk_bytes // 64))
 
 
 def tables_of(size_bytes: int, cluster_bytes: int = CLUSTER_BYTES) -> int:
-    """Number of L2 tables of a volume of this size if all of them exist."""
     return -(-size_bytes // (cluster_bytes * (cluster_bytes // 8)))
 
 
 def refcount_clusters(other_clusters: int, cluster_bytes: int = CLUSTER_BYTES) -> tuple[int, int]:
-    """Clusters of the refcount table, and of refcount blocks, for an image with this many other clusters. They also
-    count themselves."""
+    """Return how many clusters the refcount table and the refcount blocks need. They also count themselves."""
     table = blocks = 0
     while True:
         total = other_clusters + table + blocks
@@ -35,21 +33,19 @@ def refcount_clusters(other_clusters: int, cluster_bytes: int = CLUSTER_BYTES) -
 
 
 def qcow2_length_bytes(size_bytes: int, data_clusters: int, tables: int, cluster_bytes: int = CLUSTER_BYTES) -> int:
-    """The exact size of an image with `data_clusters` clusters in `tables` L2 tables."""
+    """Return the exact size of an image with `data_clusters` clusters in `tables` L2 tables."""
     l1_clusters = -(-tables_of(size_bytes, cluster_bytes) * 8 // cluster_bytes)
     other = 1 + l1_clusters + tables + data_clusters
     return (other + sum(refcount_clusters(other, cluster_bytes))) * cluster_bytes
 
 
 def max_qcow2_length_bytes(size_bytes: int, data_bytes: int) -> int:
-    """The largest possible qcow2 image of a volume of `size_bytes`, whatever the chunk size of the bank.
+    """Return the largest possible qcow2 image size for a volume of `size_bytes`, whatever the bank's chunk size.
+    `data_bytes` is at least the total that the allocation maps of its chunks mark as used."""
 
-    `data_bytes` is what the bits in the allocation maps of its chunks stand for together, or more.
-    """
-
-    def longest(cluster: int) -> int:
+    def max_length_bytes(cluster: int) -> int:
         clusters = -(-min(data_bytes, size_bytes) // cluster)
         tables = min(tables_of(size_bytes, cluster), clusters)
         return qcow2_length_bytes(size_bytes, clusters, tables, cluster)
 
-    return max(longest(cluster) for cluster in CLUSTER_CHOICES)
+    return max(max_length_bytes(cluster) for cluster in CLUSTER_CHOICES)

@@ -5,11 +5,11 @@ Cinder counts what exists. What the runs that have begun will still create is *r
 | run | reserved |
 |---|---|
 | a backup | its snapshot and its temporary volume |
-| the members of sets | each snapshot, and for all of them one volume of the largest size, at which they take turns |
+| the members of sets | each snapshot, and for all of them one volume of the largest size, whose quota they use one at a time |
 | a backup from Ceph, also in a set | only its snapshot |
 | a restore or a drill | its volume |
 
-A run begins only if it fits beside that. So one run can always end, which makes room for the next.
+A run begins only if it fits on top of the reservations. So one run can always end and free quota for the next.
 """
 
 from __future__ import annotations
@@ -25,10 +25,10 @@ from cinderbank.facts import QuotaLeft
 PER_VOLUME = "per_volume_gigabytes"
 UNKNOWN = QuotaLeft(None, None)
 SHARED_READING = timedelta(seconds=30)
-"""For how long one reading of the quota serves all runs that it is too small for."""
+"""How long the runs for which the quota is too small share one reading of it."""
 
 Amounts = Counter[str]
-"""By Cinder's names of the quotas."""
+"""Amounts by Cinder's quota name."""
 
 
 class Part(Enum):
@@ -37,7 +37,7 @@ class Part(Enum):
     NONE = auto()
     """The run will not create it."""
     LATER = auto()
-    """A volume that has to wait for its turn."""
+    """A volume that may be created only after its quota is granted."""
     WANTED = auto()
     """It may be created at any moment."""
     HELD = auto()
@@ -48,7 +48,7 @@ class Part(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Need:
-    """What one run takes of the quotas of one project. By default it is a backup that has not begun."""
+    """The quota that one run uses in one project. The defaults describe a backup that has not begun."""
 
     size_gib: int
     volume_type: str = ""
@@ -56,10 +56,10 @@ class Need:
     snapshot: Part = Part.WANTED
     volume: Part = Part.WANTED
     stays: bool = False
-    """True for the volume of a restore, which is not given back."""
+    """True for the volume of a restore, which keeps using quota after the run."""
 
     def with_volume(self, state: Part) -> Need:
-        """The need with its volume in this state, unless it needs none."""
+        """Return the need with its volume in this state, unless it needs no volume."""
         return self if self.volume is Part.NONE else replace(self, volume=state)
 
 
@@ -69,34 +69,34 @@ class Shortage:
     """The names of the quotas that are too small."""
     message: str
     passes: bool
-    """True if it ends when the runs that have begun end. Otherwise a person has to act."""
+    """True if the shortage is temporary: it ends with the active runs. Otherwise a person has to act."""
 
 
 @dataclass(frozen=True, slots=True)
 class Standing:
-    """A run in one project, as its memory shows it. A volume that it wants is LATER unless it needs no grant."""
+    """A run's quota use in one project, from its persisted state. A future volume that needs a grant is `LATER`."""
 
     need: Need
     has_begun: bool = False
     has_error: bool = False
     is_stuck: bool = False
-    """True if nobody should count on its end. Nothing is reserved for it meanwhile."""
+    """True if the run cannot be expected to end. Nothing is reserved for it meanwhile."""
     is_queued: bool = False
     backup_id: str = ""
     leads: tuple[str, ...] = ()
-    """The backup ids of the set that has begun with it."""
+    """The backup IDs of the set that this run leads."""
 
 
 @dataclass(frozen=True, slots=True)
 class Question:
-    """A run asks for what it still needs."""
+    """A run's request for the quota that it still needs."""
 
     project: str
     standing: Standing
     now: datetime
     read: Callable[[], QuotaLeft | None]
     members: Sequence[Need] = ()
-    """Set if it asks for the set that it `leads`."""
+    """The needs of all members, if the run requests quota for the set that it leads."""
     may_try: bool = False
     was_too_small: bool = False
 
@@ -107,22 +107,22 @@ class Question:
 
 @dataclass(frozen=True, slots=True)
 class Behind(Shortage):
-    """An earlier run waits for the same quota. This one is woken when it is the first."""
+    """An earlier run waits for the same quota. This run is woken when it reaches the head of the queue."""
 
 
 def ask_alone(question: Question) -> Shortage | None:
-    """The answer for a run that knows of no other."""
+    """Return the shortage for a quota request, or None, without regard to other runs."""
     return shortage(question.read(), question.asked, may_try=question.may_try and not question.standing.has_begun)
 
 
 def limited(quota: QuotaLeft) -> dict[str, int]:
-    """What is left of each quota that has a limit and is used up by creating things."""
+    """Return the free amount of each quota that has a limit and that new resources use up."""
     totals = {"volumes": quota.volumes, "snapshots": quota.snapshots, "gigabytes": quota.gib}
-    return {**{name: left for name, left in totals.items() if left is not None}, **quota.of_types}
+    return {**{name: free for name, free in totals.items() if free is not None}, **quota.of_types}
 
 
 def reserved(needs: Sequence[Need], quota: QuotaLeft = UNKNOWN) -> Amounts:
-    """What must be free for all these runs to end."""
+    """Return how much of each quota must be free for all these runs to finish."""
     largest = Amounts()
     for need in {each for each in needs if each.volume is Part.LATER}:
         largest |= _total([need], quota, Part.LATER)
@@ -137,12 +137,11 @@ def shortage(
     may_try: bool = False,
     was_too_small: bool = False,
 ) -> Shortage | None:
-    """Why `asked` does not fit beside `running`. None if it fits, or if the quota is unknown.
+    """Return why the requested needs (`asked`) do not fit in addition to `running`, or None. An unknown quota fits.
 
-    `running` MUST be from before the quota was read, so that what is created meanwhile counts at least once.
-
-    With `may_try`, a run that is alone also fits if it would with no_snapshot_gb_quota, as long as it is unknown whether
-    the cloud has that option. In doubt a shortage passes, unless it `was_too_small`: so the answer does not alternate.
+    `running` must be from before the quota was read, so that what is created meanwhile counts at least once. With
+    `may_try`, a sole run also fits if it would with no_snapshot_gb_quota, while it is unknown whether the cloud has
+    that option. In doubt a shortage is temporary, unless the quota `was_too_small`, so that the result does not flap.
     """
     if quota is None:
         return None
@@ -150,30 +149,30 @@ def shortage(
     if quota.per_volume_gib is not None and largest_gib > quota.per_volume_gib:
         message = f"quota {PER_VOLUME} allows {quota.per_volume_gib} GiB, and a volume of {largest_gib} GiB is needed"
         return Shortage(frozenset({PER_VOLUME}), message, passes=False)
-    left, own, of_all = limited(quota), reserved(asked, quota), reserved([*asked, *running], quota)
-    short = [name for name in left if own[name] and of_all[name] > left[name]]
+    remaining, own, total = limited(quota), reserved(asked, quota), reserved([*asked, *running], quota)
+    short = [name for name in remaining if own[name] and total[name] > remaining[name]]
     if not short:
         return None
-    parts = (Part.HELD,) if was_too_small else (Part.WANTED, Part.HELD, Part.LEAVING)
-    change = _total((each for each in running if not each.stays), quota, *parts)
+    states = (Part.HELD,) if was_too_small else (Part.WANTED, Part.HELD, Part.LEAVING)
+    change = _total((each for each in running if not each.stays), quota, *states)
     change.subtract(_total((each for each in running if each.stays), quota, Part.WANTED))
-    at_best = {name: max(0, left[name] + change[name]) for name in short}
-    is_open = may_try and quota.snapshots_take_gib is None
-    least = reserved(asked, replace(quota, snapshots_take_gib=False)) if is_open else own
-    if too_small := [name for name in short if least[name] > at_best[name]]:
+    at_best = {name: max(0, remaining[name] + change[name]) for name in short}
+    is_optimistic = may_try and quota.snapshots_take_gib is None
+    minimum = reserved(asked, replace(quota, snapshots_take_gib=False)) if is_optimistic else own
+    if too_small := [name for name in short if minimum[name] > at_best[name]]:
         return Shortage(frozenset(too_small), _figures(too_small, own, at_best), passes=False)
     if all(each.stays for each in running):
         return None  # only `may_try` leads here
-    free = {name: max(0, left[name] - of_all[name] + own[name]) for name in short}
+    free = {name: max(0, remaining[name] - total[name] + own[name]) for name in short}
     message = f"waiting for other backups or restores of the project to finish: {_figures(short, own, free)}"
     return Shortage(frozenset(short), message, passes=True)
 
 
-def _total(needs: Iterable[Need], quota: QuotaLeft, *parts: Part) -> Amounts:
-    """What the snapshots and volumes that are in one of these states take together."""
+def _total(needs: Iterable[Need], quota: QuotaLeft, *states: Part) -> Amounts:
+    """Return the total quota use of the snapshots and volumes that are in one of these states."""
     total = Amounts()
     for need in needs:
-        snapshots, volumes = int(need.snapshot in parts), int(need.volume in parts)
+        snapshots, volumes = int(need.snapshot in states), int(need.volume in states)
         gib = need.size_gib * (volumes if quota.snapshots_take_gib is False else volumes + snapshots)
         volume_type = quota.type_names.get(need.volume_type, need.volume_type)
         for name, amount in (("volumes", volumes), ("snapshots", snapshots), ("gigabytes", gib)):

@@ -1,8 +1,8 @@
 """Keeps the reservations of quota of all runs of this process, by project, and the order of those that wait for one.
 
-Runs that hold something come first, then restores, then the oldest. Nobody takes of a quota that an earlier run waits
-for, so small ones cannot starve a large one. Only the first in that order reads the quota; the others are woken.
-Nothing is stored: after a restart the statuses tell what has begun. `runs/quota.py` calculates.
+Runs that hold something come first, then restores, then the oldest. No run gets quota that an earlier run waits for, so
+small runs cannot starve a large one. Only the first in that order reads the quota; the others are woken. Nothing is
+stored: after a restart the statuses show what has begun. `runs/quota.py` has the calculations.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ from cinderbank.runs.quota import (
 K = TypeVar("K", bound=Hashable)
 
 SILENT_WAITER = timedelta(minutes=15)
-"""A run that has not asked for this long keeps nobody waiting."""
+"""A run that has not repeated its request for this long loses its place in the queue."""
 RELEASE_LAG = timedelta(seconds=10)
 """Cinder frees quota a moment after the resource has disappeared."""
 
@@ -43,7 +43,7 @@ class _Entry:
     is_granted: bool = False
     """True if its volume is reserved."""
     told: tuple[Need | None, bool] = (None, False)
-    """What it took and whether it waited, after its last tick. Within a tick both may change and change back."""
+    """Its need, and whether it waited, after its last reconciliation. Within one, both may change and change back."""
 
     @property
     def need(self) -> Need:
@@ -73,19 +73,19 @@ class _Project(Generic[K]):
     ended: list[tuple[datetime, Need]] = field(default_factory=list)
     reading: tuple[datetime, QuotaLeft | None] | None = None
 
-    def running(self, but: K, members: Sequence[str]) -> dict[K, Need]:
-        """The needs of the runs that have begun. The member of a set has begun as soon as its leader has."""
-        led = {member for each in self.entries.values() for member in each.standing.leads}
+    def running(self, excluded: K, members: Sequence[str]) -> dict[K, Need]:
+        """Return the needs of the begun runs, except `excluded` and `members`. A set begins with its leader."""
+        led_ids = {member for each in self.entries.values() for member in each.standing.leads}
         return {
             key: each.need.with_volume(Part.LATER) if key in self.waiters else each.need
             for key, each in self.entries.items()
-            if (each.runs or (each.standing.backup_id in led and not each.standing.is_stuck))
-            and key != but
+            if (each.runs or (each.standing.backup_id in led_ids and not each.standing.is_stuck))
+            and key != excluded
             and each.standing.backup_id not in members
         }
 
     def line(self) -> Iterator[tuple[K, frozenset[str]]]:
-        """Each waiter in its order, with those of its quotas that an earlier one waits for."""
+        """Yield the waiting runs in order, each with those of its quotas that an earlier run waits for."""
         lacking = frozenset[str]()
         for key in sorted(self.waiters, key=lambda key: self.entries[key].order):
             yield key, lacking & self.waiters[key].wants
@@ -93,7 +93,7 @@ class _Project(Generic[K]):
 
 
 class Reservations(Generic[K]):
-    """Thread-safe. No lock is held while a cloud is asked. `wake` requests a tick, and MUST NOT call back."""
+    """Thread-safe quota reservations. No cloud request holds the lock. `wake` requeues a run; it must not call back."""
 
     def __init__(self, wake: Callable[[K], None]) -> None:
         self._wake = wake
@@ -111,14 +111,14 @@ class Reservations(Generic[K]):
             return any(key in each.waiters for each in self._projects.values())
 
     def see(self, key: K, standings: Mapping[str, Standing], now: datetime, created: str = "") -> None:
-        """Stores the standing of a run in each project, after each of its ticks. `created` sorts runs by their age."""
-        by_name = {_name_of(project): standing for project, standing in standings.items()}
+        """Store a run's quota state in each project, after each reconciliation. `created` sorts runs by age."""
+        by_name = {_name_of(project): state for project, state in standings.items()}
         with self._lock:
             self._ages.setdefault(key, (created, next(self._arrivals)))
             for name in [name for name, each in self._projects.items() if key in each.entries and name not in by_name]:
                 self._remove(key, name, now)
-            for name, standing in by_name.items():
-                project = self._store(key, name, standing)
+            for name, state in by_name.items():
+                project = self._store(key, name, state)
                 entry = project.entries[key]
                 before, entry.told = entry.told, (entry.need if entry.runs else None, key in project.waiters)
                 if before != entry.told:
@@ -130,30 +130,30 @@ class Reservations(Generic[K]):
             self._ages.pop(key, None)
 
     def ask(self, key: K, question: Question) -> Shortage | None:
-        """Returns why the run must not create what it needs. None: that is reserved for it now."""
-        standing, now, asked = question.standing, question.now, question.asked
+        """Reserve the requested quota for the run and return None, or return the shortage that prevents it."""
+        state, now, needs = question.standing, question.now, question.asked
         with self._lock:
             self._ages.setdefault(key, ("", next(self._arrivals)))
-            project = self._store(key, _name_of(question.project), replace(standing, leads=()))
+            project = self._store(key, _name_of(question.project), replace(state, leads=()))
             entry, last = project.entries[key], project.reading
-            if entry.is_granted and not standing.has_begun:
+            if entry.is_granted and not state.has_begun:
                 return None
-            wants = frozenset(reserved(asked, (last and last[1]) or UNKNOWN))
-            if not question.was_too_small and (behind := self._line_up(project, key, question, wants)):
-                return behind
-            before = project.running(key, standing.leads)
+            wants = frozenset(reserved(needs, (last and last[1]) or UNKNOWN))
+            if not question.was_too_small and (blocked := self._line_up(project, key, question, wants)):
+                return blocked
+            before = project.running(key, state.leads)
             if question.was_too_small and last is not None and abs(now - last[0]) < SHARED_READING:
-                found = _shortage(project, entry, question, last[1], asked, before)
+                found = _shortage(project, entry, question, last[1], needs, before)
                 if found is not None and not found.passes:
                     return found
         quota = question.read()
         with self._lock:
             project.reading = now, quota
-            running = {**project.running(key, standing.leads), **_with_grants(project, before)}
-            found = _shortage(project, entry, question, quota, asked, running)
+            running = {**project.running(key, state.leads), **_with_grants(project, before)}
+            found = _shortage(project, entry, question, quota, needs, running)
             entry.is_granted = found is None and not question.members
             if found is None:
-                entry.standing = standing
+                entry.standing = state
             old = project.waiters.pop(key, None)
             if found is not None and found.passes:
                 project.waiters[key] = _Waiter(wants | found.quotas, found.quotas, now)
@@ -161,36 +161,36 @@ class Reservations(Generic[K]):
                 self._wake_first(project)
             return found
 
-    def _line_up(self, project: _Project[K], key: K, question: Question, wants: frozenset[str]) -> Behind | None:
-        """Returns why the run need not even read the quota."""
+    def _line_up(self, project: _Project[K], key: K, request: Question, wants: frozenset[str]) -> Behind | None:
+        """Queue the run and return a shortage if an earlier run waits for the same quota. Drop stale waiters."""
         if project.entries[key].is_granted:
             return None
         lacks, order = set[str](), project.entries[key].order
         for other, waiter in [*project.waiters.items()]:
             entry = project.entries[other]
-            was_leader = entry.standing.backup_id in question.standing.leads
-            if other != key and (was_leader or abs(question.now - waiter.asked_at) > SILENT_WAITER):
+            was_leader = entry.standing.backup_id in request.standing.leads
+            if other != key and (was_leader or abs(request.now - waiter.asked_at) > SILENT_WAITER):
                 del project.waiters[other]
             elif entry.order < order:
                 lacks |= waiter.lacks & wants
         if not lacks:
             return None
-        project.waiters[key] = _Waiter(wants, frozenset(lacks), question.now)
+        project.waiters[key] = _Waiter(wants, frozenset(lacks), request.now)
         message = f"an earlier backup or restore of the project waits for quota {', '.join(sorted(lacks))}"
-        if question.standing.has_begun:  # runs/wait_limits.py sees by the message that the queue moves
+        if request.standing.has_begun:  # runs/wait_limits.py sees by the message that the queue moves
             message += f" ({sum(project.entries[each].order < order for each in project.waiters)} ahead)"
         return Behind(frozenset(lacks), message, passes=True)
 
-    def _store(self, key: K, name: str, standing: Standing) -> _Project[K]:
+    def _store(self, key: K, name: str, state: Standing) -> _Project[K]:
         project = self._projects.setdefault(name, _Project())
-        entry = project.entries.setdefault(key, _Entry(standing, self._ages[key]))
-        if entry.standing.need.volume is Part.NONE and standing.need.volume is not Part.NONE:
+        entry = project.entries.setdefault(key, _Entry(state, self._ages[key]))
+        if entry.standing.need.volume is Part.NONE and state.need.volume is not Part.NONE:
             entry.is_granted = False  # the backup has given up Ceph, and only its snapshot was reserved
-        entry.standing = standing
-        is_ending = Part.LEAVING in (standing.need.snapshot, standing.need.volume)
-        if is_ending or standing.is_stuck or ((standing.has_error or standing.is_queued) and not standing.has_begun):
+        entry.standing = state
+        is_ending = Part.LEAVING in (state.need.snapshot, state.need.volume)
+        if is_ending or state.is_stuck or ((state.has_error or state.is_queued) and not state.has_begun):
             entry.is_granted = False
-        if is_ending or standing.has_error:
+        if is_ending or state.has_error:
             project.waiters.pop(key, None)
         return project
 
@@ -205,13 +205,13 @@ class Reservations(Generic[K]):
             del self._projects[name]
 
     def _wake_first(self, project: _Project[K]) -> None:
-        for key, behind in project.line():
-            if not behind:
+        for key, blocked in project.line():
+            if not blocked:
                 self._wake(key)
 
 
 def _with_grants(project: _Project[K], before: Mapping[K, Need]) -> dict[K, Need]:
-    """The needs from before the quota was read, with the volumes that other threads were granted since."""
+    """Return the needs from before the quota was read, with the volumes that other threads were granted since."""
     granted = {key for key in before if key in project.entries and project.entries[key].is_granted}
     return {
         key: replace(need, volume=Part.WANTED) if key in granted and need.volume is Part.LATER else need
@@ -222,25 +222,25 @@ def _with_grants(project: _Project[K], before: Mapping[K, Need]) -> dict[K, Need
 def _shortage(
     project: _Project[K],
     entry: _Entry,
-    question: Question,
+    request: Question,
     quota: QuotaLeft | None,
-    asked: Sequence[Need],
+    needs: Sequence[Need],
     running: Mapping[K, Need],
 ) -> Shortage | None:
-    others = [*running.values(), *(need for at, need in project.ended if abs(question.now - at) < RELEASE_LAG)]
-    if not question.standing.has_begun:
-        return shortage(quota, asked, others, may_try=question.may_try, was_too_small=question.was_too_small)
-    if entry.is_granted and shortage(quota, asked) is None:
+    others = [*running.values(), *(need for at, need in project.ended if abs(request.now - at) < RELEASE_LAG)]
+    if not request.standing.has_begun:
+        return shortage(quota, needs, others, may_try=request.may_try, was_too_small=request.was_too_small)
+    if entry.is_granted and shortage(quota, needs) is None:
         return None
-    # It takes its turn at the shared volume. Those that wait for theirs free nothing before, but may take a snapshot.
+    # The run requests the shared volume quota. Others that wait for it free nothing first, but may take a snapshot.
     others = [
         replace(each, volume=Part.NONE) if each.volume is Part.LATER else each
         for each in others
         if each.volume is not Part.LATER or each.snapshot is Part.WANTED
     ]
-    return shortage(quota, asked, others)
+    return shortage(quota, needs, others)
 
 
 def _name_of(project: str) -> str:
-    """Two Secrets may spell the URL of one Keystone differently. The URL counts, because any Keystone can claim any id."""
+    """Normalize the Keystone URL, which Secrets may spell differently. Keep it: any Keystone can report any ID."""
     return project.lower().rstrip("/").removesuffix("/v3")

@@ -1,10 +1,10 @@
-"""One tick: observe one VolumeBackup or VolumeRestore, decide its next step, and take that step.
+"""One reconciliation: observe one VolumeBackup or VolumeRestore, decide its next step, and take that step.
 
     observe ─► decide ─► intent (durable, with the optimistic lock) ─► one effect ─► publish ─► event
 
-The operator may be killed between any two of these. The next tick then finds the intent in the status, and the result of
-the effect in the cloud or in the bank. Between ticks nothing is kept except what `Records` stored. Call it again after
-`requeue_after_seconds`, or when the object changes.
+The operator may be killed between any two of these. The next reconciliation then finds the intent in the status, and
+the result of the effect in the cloud or in the bank. Between reconciliations nothing is kept except what `Records`
+stored. Reconcile again after `requeue_after_seconds`, or when the object changes.
 """
 
 from __future__ import annotations
@@ -63,23 +63,22 @@ class Kind(Generic[L]):
     temporaries: Callable[[L], tuple[Temporary, ...]]
     progress: Callable[[L, Any], TransferProgress | None]
     may_be_in_use: Callable[[L], bool] = lambda o: False
-    """True if somebody may use what the run has created. Then no delay ends it."""
+    """Returns True if somebody may be using what the run has created. Then the run never times out."""
     longest_wait_seconds: Callable[[Any, datetime], float] = lambda memory, now: math.inf
-    """Limits the wait for the next tick, also during a back-off."""
+    """Limits the wait for the next reconciliation, also during a back-off."""
     may_leave_glance: Callable[[L, Any], bool] = lambda o, memory: False
     """Not used. Callers of version 0.3.0 may pass it."""
 
 
 AFTER_EFFECT_SECONDS = 0.05
-"""Wait after an effect, because the cloud answers before it has done anything. A backup has a dozen effects: with a
-wait of one second after each, a small one took 18 s, 12 of them waiting. If the result is not there by then,
-`poll_seconds` applies."""
+"""The wait after an effect, because the cloud responds before it acts. Later waits use `poll_seconds`. A backup has a
+dozen effects: with one second after each, a small backup took 18 s, 12 of them waiting."""
 
 LEAST_WAIT_SECONDS = 0.1
 """A remaining wait that is rounded to zero would never end, because clocks count in microseconds."""
 
 POLLS_OF_THE_CLOUD = frozenset({"Cloning", "Imaging", "CreatingVolume", "CleaningUp"})
-"""Reasons of waits that are spaced out among runs. Not that for a snapshot: an application may be frozen meanwhile."""
+"""Waits whose polls slow down with the number of runs. Snapshots are exempt: an application may be frozen."""
 SPACING_SECONDS, WIDEST_SPACING_SECONDS = 0.125, 2.0
 """Such a wait takes at least SPACING_SECONDS for each run that works at once. Otherwise the polls of eight runs use up the
 requests that a cloud allows, and every effect queues behind them."""
@@ -88,13 +87,13 @@ MADE_OF_TEMPORARIES = (intents.VOLUME, intents.IMAGE, intents.DRILL_IMAGE)
 """Steps that begin when a temporary snapshot, volume or image already exists."""
 
 REFUSED_TRIES = 12
-"""About an hour in which a role can be granted, or two in which a quota can be raised. Others may need what is held,
-so these refusals end a run sooner than runs/wait_limits.py does, unless it has worked for long."""
+"""Allows about an hour to grant a role, or two to raise a quota. Others may need the run's resources, so refusals end
+it sooner than runs/wait_limits.py would, unless it has already worked for long."""
 
 
 @dataclass(frozen=True, slots=True)
 class TickResult:
-    """What a tick did, for logs, metrics and the queue. Memory and report are already written."""
+    """What a reconciliation did, for logs, metrics and the queue. The state and the report are already written."""
 
     memory: Memory
     report: Report
@@ -106,18 +105,18 @@ class TickResult:
 
 
 def tick(kind: Kind[L], record: Record, context: TickContext) -> TickResult:
-    """Take the next step of one object. Never raises an Exception."""
+    """Observe one backup or restore, take its next step, and write its status. Never raise an Exception."""
     now = context.clock.now()
     memory = intents.without_future(record.memory, now)
     return _run(kind, kind.observation(record.identity, record.request, memory, now), context)
 
 
 def tick_blocked(kind: Kind[L], record: Record, offline: Offline, error: CinderbankError) -> TickResult:
-    """Record why a tick was not possible: a Secret is missing, a bank cannot be reached, ...
+    """Record the error that prevents a reconciliation, such as a missing Secret or an unreachable bank.
 
-    A Secret or a BackupBank can be corrected in place, so it is retried, ever less often. The run fails only if it holds
-    resources in the cloud for too long (runs/wait_limits.py). Steps that need neither cloud nor bank are
-    taken anyway: an object that has ended, or that has created nothing, can be canceled and deleted.
+    A Secret or a BackupBank can be corrected in place, so the run retries with back-off. It fails only if it holds
+    cloud resources for too long (runs/wait_limits.py). Steps that need neither cloud nor bank are still taken, so an
+    object that has ended, or that has created nothing, can be canceled and deleted.
     """
     identity, request, now = record.identity, record.request, offline.clock.now()
     memory = intents.without_future(record.memory, now)
@@ -129,7 +128,7 @@ def tick_blocked(kind: Kind[L], record: Record, offline: Offline, error: Cinderb
 
 
 def _run(kind: Kind[L], initial: L, context: Offline) -> TickResult:
-    """`initial` is the empty observation."""
+    """Observe, decide, record the intent, perform the step and publish. `initial` is the empty observation."""
     memory, now = initial.memory, initial.now
     observed: L | None = None
     step: Step | None = None
@@ -144,8 +143,8 @@ def _run(kind: Kind[L], initial: L, context: Offline) -> TickResult:
         if step.durable:
             try:
                 context.records.remember(memory, _report(kind, initial, memory, observed, None))
-            except CinderbankError as not_stored:
-                return _not_stored(kind, initial, context, step, not_stored)
+            except CinderbankError as write_error:
+                return _not_stored(kind, initial, context, step, write_error)
         memory = recovered(_perform(step, observed, context, memory), now)
         if step.durable:
             memory = intents.ended(memory, step.intent, now, is_known=True)
@@ -160,13 +159,14 @@ def _run(kind: Kind[L], initial: L, context: Offline) -> TickResult:
 
 
 def _perform(step: Step, observed: Observed, context: Offline, memory: M) -> M:
+    """Perform the step. Make a vanished resource a retryable error, and too many refusals a permanent one."""
     try:
         performed: M = step.perform(observed, context, memory)
         return performed
     except SourceGone as error:
         if not isinstance(step, Effect) or step.ends_when_gone:
             raise
-        # The source of the effect disappeared since it was observed: the next tick decides what that means.
+        # A resource disappeared after it was observed. The next reconciliation decides what that means.
         raise Conflict(error.message, request_id=error.request_id) from error
     except (Forbidden, OverQuota) as error:
         last = observed.memory.last_error
@@ -183,33 +183,33 @@ def _perform(step: Step, observed: Observed, context: Offline, memory: M) -> M:
 
 def _report(kind: Kind[L], initial: L, memory: Memory, observed: L | None, waiting: Wait | None) -> Report:
     phase = phase_of(memory, initial.identity.deleting, kind.phases)
-    left = _remembered(memory) if observed is None else kind.temporaries(replace(observed, memory=memory))
+    resources = _remembered(memory) if observed is None else kind.temporaries(replace(observed, memory=memory))
     if observed is not None and observed.unread is not None:
-        listed = {each.id for each in left}
-        left += tuple(t for t in _remembered(memory) if t.kind in observed.unread_kinds and t.id not in listed)
-    situation = Situation(
+        listed = {each.id for each in resources}
+        resources += tuple(t for t in _remembered(memory) if t.kind in observed.unread_kinds and t.id not in listed)
+    inputs = Situation(
         memory=memory,
         deleting=initial.identity.deleting,
         working_reason=waiting.reason if waiting else str(phase),
         working_message=waiting.message if waiting else phase_message(memory, phase),
-        temporaries=left,
+        temporaries=resources,
         is_observed=observed is not None,
     )
     progress = None if observed is None else kind.progress(observed, memory)
     if observed is not None and progress is not None:
         progress = as_shown(progress, observed)
-    return Report(phase, kind.conditions(situation, initial.request), progress, left)
+    return Report(phase, kind.conditions(inputs, initial.request), progress, resources)
 
 
 def _remembered(memory: Memory) -> tuple[Temporary, ...]:
-    """The temporary resources that memory knows, for when the cloud cannot be read."""
+    """Return the temporary resources that the intents name, for use when the cloud cannot be read."""
     is_restored = memory.outcome is not None and memory.outcome.phase is Phase.COMPLETED
-    result = getattr(memory, "created_volume_id", None) if is_restored else None
+    restored_id = getattr(memory, "created_volume_id", None) if is_restored else None
     begun = [(step, intents.find(memory, step)) for step in intents.MADE_IN_CLOUD]
     return tuple(
         Temporary("image" if step == intents.DRILL_IMAGE else step, intent.resource_id, "")
         for step, intent in begun
-        if intent is not None and intent.resource_id and intent.resource_id != result
+        if intent is not None and intent.resource_id and intent.resource_id != restored_id
     )
 
 
@@ -222,19 +222,20 @@ def _publish(
     step: Step | None,
     error: CinderbankError | None,
 ) -> TickResult:
+    """Apply the wait limits, write the status and the Events, and return the result with the requeue delay."""
     waiting = step if isinstance(step, Wait) else None
     name = "" if step is None else type(step).__name__
-    seen = observed or replace(initial, is_offline=True)
-    memory = with_delay(memory, seen, step, error)
-    if (outcome := overdue(memory, seen.now)) and not kind.may_be_in_use(seen):
-        memory = Conclude(outcome).perform(seen, context, memory)
+    o = observed or replace(initial, is_offline=True)
+    memory = with_delay(memory, o, step, error)
+    if (outcome := overdue(memory, o.now)) and not kind.may_be_in_use(o):
+        memory = Conclude(outcome).perform(o, context, memory)
     try:
         report = _report(kind, initial, memory, observed, waiting)
         if not _is_leaving(initial.identity, step, error):
             context.records.publish(memory, report)
         _emit_events(kind, initial, context.records, memory)
-    except CinderbankError as not_stored:
-        return _not_stored(kind, initial, context, step, not_stored)
+    except CinderbankError as write_error:
+        return _not_stored(kind, initial, context, step, write_error)
     if seconds := _requeue_seconds(memory, step, error, initial.now):
         if waiting is not None and waiting.reason in POLLS_OF_THE_CLOUD and isinstance(context, TickContext):
             seconds = max(seconds, min(context.count_runs() * SPACING_SECONDS, WIDEST_SPACING_SECONDS))
@@ -243,7 +244,7 @@ def _publish(
 
 
 def _not_stored(kind: Kind[L], initial: L, context: Offline, step: Step | None, error: CinderbankError) -> TickResult:
-    """The object could not be written, so this tick does not count. The next one observes everything again."""
+    """Return the result after a failed status write: keep the old state, and observe everything again soon."""
     if isinstance(error, BrokenInvariant):  # StatusWriter reports refusals of the API server
         context.records.event(error.reason, error.message, warning=True)
     seconds = error.retry_after_seconds or (1.0 if isinstance(error, Conflict) else 5.0)
@@ -268,14 +269,14 @@ def _emit_events(kind: Kind[L], initial: L, records: Records, memory: Memory) ->
 
 
 def _is_leaving(identity: Identity, step: Step | None, error: CinderbankError | None) -> bool:
-    """True if the status need not be written: the object is gone, or disappears with its finalizer."""
+    """Return True if the object is gone, or disappears with its finalizer, so that it needs no status."""
     return identity.deleting and error is None and isinstance(step, (Idle, RemoveFinalizer))
 
 
 def _requeue_seconds(memory: Memory, step: Step | None, error: CinderbankError | None, now: datetime) -> float | None:
     if error is not None:
         if memory.next_try_at is None:
-            return 0.0  # concluded
+            return 0.0  # the error has ended the run, so clean up at once
         return max(0.0, (memory.next_try_at - now).total_seconds())
     if isinstance(step, Wait):
         return max(step.seconds, LEAST_WAIT_SECONDS)

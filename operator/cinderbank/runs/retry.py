@@ -55,7 +55,7 @@ def last_error(error: CinderbankError, now: datetime, *, retryable: bool) -> Las
 
 
 def as_cinderbank_error(error: Exception) -> CinderbankError:
-    """The error itself. Any exception that is not a CinderbankError is a bug and becomes BrokenInvariant."""
+    """Return a CinderbankError unchanged. Any other exception is a bug, and becomes BrokenInvariant."""
     if isinstance(error, CinderbankError):
         return error
     return BrokenInvariant(
@@ -67,31 +67,30 @@ def as_cinderbank_error(error: Exception) -> CinderbankError:
 def with_error(
     memory: M, error: CinderbankError, *, now: datetime, seed: str, performing: bool, may_end: bool = True
 ) -> M:
-    """Memory after this error. `seed` is the object's uid.
+    """Return the state after this error: with a back-off, whose jitter depends on `seed` (the UID), or as Failed.
 
-    With `may_end` False the run never ends here: the error is about the object's surroundings.
-
-    Nothing changes if the same error occurs again before its back-off has ended, because a watch event started the tick.
+    Pass `may_end=False` for an error in the environment, which must not end the run. Nothing changes if the same error
+    recurs during its back-off, as when a watch event starts a reconciliation.
     """
     last = memory.last_error
     is_same = last is not None and last.reason == error.reason
     if last is not None and error.reason == NO_TRANSFER_SLOT:
-        is_same = last.message == error.message  # it has the position in the queue
+        is_same = last.message == error.message  # the message contains the queue position
     if is_same and memory.next_try_at is not None and memory.next_try_at > now:
         return memory
-    noted_error = last_error(error, now, retryable=not isinstance(error, Permanent))
-    is_for_good = isinstance(error, PERMANENT_FAILURES) or (performing and isinstance(error, InvalidSpec))
-    if may_end and is_for_good and memory.outcome is None:
+    recorded = last_error(error, now, retryable=not isinstance(error, Permanent))
+    is_fatal = isinstance(error, PERMANENT_FAILURES) or (performing and isinstance(error, InvalidSpec))
+    if may_end and is_fatal and memory.outcome is None:
         outcome = Outcome(phase=Phase.FAILED, reason=error.reason, message=error.message, at=now)
-        return concluded(replace(memory, last_error=noted_error), outcome)
-    is_first_refusal = isinstance(error, Forbidden | OverQuota) and not is_same  # too many of them end the run
+        return concluded(replace(memory, last_error=recorded), outcome)
+    is_first_refusal = isinstance(error, Forbidden | OverQuota) and not is_same  # counted anew: too many end the run
     failures = 1 if is_first_refusal or error.reason == NO_TRANSFER_SLOT else memory.failures + 1
     wait = timedelta(seconds=delay_seconds(error, failures, seed))
-    return replace(memory, failures=failures, last_error=noted_error, next_try_at=now + wait)
+    return replace(memory, failures=failures, last_error=recorded, next_try_at=now + wait)
 
 
 def transfer_ended(memory: M, error: CinderbankError, *, counts: bool, now: datetime, seed: str) -> M:
-    """Memory after a failed transfer. The wait grows with each failed attempt in a row."""
+    """Return the state after a failed transfer, with a growing back-off. `counts` charges it to `retry_limit`."""
     step = intents.TRANSFER_ERRORS if counts else intents.TRANSFER_OUTAGES
     started = intents.find(memory, intents.TRANSFER)
     ran_seconds = 0.0 if started is None else intents.age_seconds(started, now)
@@ -103,20 +102,17 @@ def transfer_ended(memory: M, error: CinderbankError, *, counts: bool, now: date
 
 
 def concluded(memory: M, outcome: Outcome) -> M:
-    """Memory with this outcome, which the clean-up then leads to. The clean-up starts with no failures."""
+    """Return the state with the run's outcome decided. The clean-up that follows starts with no failures."""
     return replace(memory, outcome=outcome, failures=0, next_try_at=None)
 
 
 def recovered(memory: M, now: datetime) -> M:
-    """Memory after a tick without an error. A back-off that has not ended yet is kept, except for a transfer slot: the
-    object was notified and has one."""
+    """Clear the failures after a reconciliation without an error. Keep a back-off that is still running, unless it was
+    for a transfer slot: the object was then woken because it has one."""
     has_waited = memory.last_error is not None and memory.last_error.reason == NO_TRANSFER_SLOT
     if memory.next_try_at is not None and memory.next_try_at > now and not has_waited:
         return memory
     return replace(memory, failures=0, next_try_at=None)
-
-
-# How long to wait.
 
 
 @dataclass(frozen=True, slots=True)
@@ -146,33 +142,33 @@ AGAIN = BackoffCurve(5, 600)
 """The wait before a failed resource is created again, and between repeated deletes."""
 
 JITTER = 0.2
-"""Up to this share is added to each wait."""
+"""Up to this fraction is added to each wait."""
 
 
 def jittered(seconds: float, seed: str) -> float:
-    """`seconds` plus up to JITTER of it. The same seed gives the same result."""
+    """Return `seconds` plus up to `JITTER` of it. The same seed gives the same result."""
     share = int.from_bytes(hashlib.sha256(seed.encode()).digest()[:4], "big") / 2**32
     return seconds * (1 + JITTER * share)
 
 
 def delay_seconds(error: BaseException, failures: int, seed: str) -> float:
-    """How long to wait after the `failures`-th failure in a row. A Retry-After header counts up to 10 minutes."""
+    """Return the back-off after this many failures in a row. A Retry-After header counts up to 10 minutes."""
     curve = next((curve for kind, curve in CURVES if isinstance(error, kind)), BackoffCurve(5, 300))
     seconds = curve.seconds(failures)
-    asked = getattr(error, "retry_after_seconds", None)
-    if asked:
-        seconds = max(seconds, min(float(asked), 600.0))
+    retry_after = getattr(error, "retry_after_seconds", None)
+    if retry_after:
+        seconds = max(seconds, min(float(retry_after), 600.0))
     return jittered(seconds, f"{seed}:{failures}")
 
 
 def again_seconds(tries: int, seed: str) -> float:
-    """How long to wait between the `tries`-th try and the next one."""
+    """Return the wait before a create or delete is repeated after this many tries."""
     return jittered(AGAIN.seconds(tries), f"{seed}:{tries}")
 
 
 def poll_seconds(age_seconds: float) -> float:
-    """How long to wait before reading again the state of something that was begun `age_seconds` ago: a twentieth of its
-    age, from 0.25 s to 30 s. So a finished step is noticed soon, and a step of an hour costs 220 reads."""
+    """Return the poll interval for an operation that began `age_seconds` ago. It grows with the age, so a short step is
+    noticed soon, and a step of an hour costs only 220 reads."""
     return min(max(age_seconds / 20, 0.25), 30.0)
 
 
@@ -202,28 +198,25 @@ WAYS_OUT = {
 """By detail code: what the user can do, in addition to Cinder's own text."""
 
 WAYS_OUT_OF_UPLOADS = {**WAYS_OUT, "006": IMAGE_TOO_LARGE}
-"""Cinder 29 reports Glance's 413 for an image above its size limit as a quota message (seen on the rig)."""
+"""Cinder 29 reports Glance's 413 for an image above its size limit as a quota message (measured)."""
 
 
 def cinder_failure(o: Observed, what: str, reason: str, resource_id: str, *actions: str) -> ResourceFailed:
-    """The error for a resource that failed, with Cinder's explanation if there is one.
-
-    A message about one of `actions` is preferred, then any message about this resource.
-    """
+    """Return the error for a failed resource: `what`, plus Cinder's user message, preferably about one of `actions`."""
     ours = [message for message in o.messages if message.resource_id == resource_id]
-    fitting = [message for message in ours if _codes(message)[0] in actions]
-    message = next(iter(fitting or ours), None)
+    matching = [message for message in ours if _codes(message)[0] in actions]
+    message = next(iter(matching or ours), None)
     if message is None:
         return ResourceFailed(f"{what}; Cinder gave no reason", reason=reason)
     action, detail = _codes(message)
-    ways_out = WAYS_OUT_OF_UPLOADS if action == UPLOAD_TO_IMAGE else WAYS_OUT
-    way_out = ways_out.get(detail, "")
-    text = f'{what}; Cinder says: "{message.text}". {way_out}'.rstrip()
+    advice_by_code = WAYS_OUT_OF_UPLOADS if action == UPLOAD_TO_IMAGE else WAYS_OUT
+    advice = advice_by_code.get(detail, "")
+    text = f'{what}; Cinder says: "{message.text}". {advice}'.rstrip()
     return ResourceFailed(text, reason=reason, request_id=message.request_id or None)
 
 
 def has_message_about(o: Observed, resource_id: str, action: str) -> bool:
-    """True if Cinder has a message that `action` failed for this resource."""
+    """Return True if Cinder has a message that `action` failed for this resource."""
     return any(m.resource_id == resource_id and _codes(m)[0] == action for m in o.messages)
 
 
@@ -239,8 +232,7 @@ CLOCK_SKEW = timedelta(minutes=1)
 def messages_about(
     suspects: Iterable[tuple[SnapshotFacts | VolumeFacts, str]], memory: Memory, cinder: Cinder
 ) -> tuple[UserMessage, ...]:
-    """Cinder's messages about each resource since the step that created it began. Does not raise if they cannot be
-    read."""
+    """Return Cinder's user messages about each resource since its step began. Skip those that cannot be read."""
     found: list[UserMessage] = []
     for resource, step in suspects:
         intent = intents.find(memory, step)

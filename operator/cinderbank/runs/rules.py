@@ -3,27 +3,27 @@
 Each rule is a pure function. It returns a step, or None if it does not apply, or raises the error that ends the run as
 Failed.
 
-The clean-up of a backup deletes in this order: image, volume, snapshot. That of a restore: `restore.rules.ending`.
+The clean-up of a backup deletes in this order: image, volume, snapshot. For a restore, see restore/rules.py.
 
 | resource | may be deleted in | otherwise |
 |---|---|---|
 | image | every status except `deleted` and `pending_delete`, which count as gone | |
-| volume | DELETABLE_VOLUME | wait: Cinder answers 400 |
+| volume | DELETABLE_VOLUME | wait: Cinder responds with 400 |
 | snapshot | DELETABLE_SNAPSHOT, once none of our volumes is left and the source is not busy | wait |
 
 The order is that of Ceph: a snapshot with a clone is busy. Cinder accepts its delete with 202, and the snapshot becomes
 `available` again with only a user message. So a delete counts as done only once a listing no longer shows the resource.
-Until then it is repeated, with growing waits and without limit. A clean-up that is stuck leaves the order: runs/cleanup.py.
+Until then it is repeated, with growing waits and without limit. A stuck clean-up ignores the order (runs/cleanup.py).
 
 A transfer that runs, or has ended:
 
 | transfer | step |
 |---|---|
 | absent | None: the earlier stage decides whether the next attempt starts |
-| its Pod has not started | wait, and say why |
+| its Pod has not started | wait, and report why |
 | running | wait; without progress for too long: discard it, counted as a failure |
 | succeeded | None: what it created is checked |
-| failed because a right is missing, or the bank is another one | discard it, not counted, retried every 5 minutes |
+| failed because a permission is missing, or the bank's ID differs | discard it, not counted, retried every 5 minutes |
 | failed, and not retryable for another reason | Failed |
 | failed because of an outage | discard it, not counted: retried with back-off, as long as runs/wait_limits.py allows |
 | failed for another reason | discard it, counted; Failed after `retry_limit` more attempts |
@@ -87,7 +87,7 @@ R = TypeVar("R", SnapshotFacts, VolumeFacts, ImageFacts)
 
 
 def first_answer(rules: Iterable[Callable[[L], Step | None]], o: L) -> Step:
-    """The step of the first rule that returns one. If a rule raises an error, the run ends as Failed."""
+    """Return the step of the first rule that applies. If a rule raises, return a step that ends the run as Failed."""
     try:
         return next(step for rule in rules if (step := rule(o)) is not None)
     except CinderbankError as error:
@@ -95,7 +95,7 @@ def first_answer(rules: Iterable[Callable[[L], Step | None]], o: L) -> Step:
 
 
 def held_back(o: Observed, step: Step) -> Step:
-    """The step, or a wait until the end of the back-off if this step has to respect it."""
+    """Return the step, or a wait until the end of the back-off if this step has to respect it."""
     memory = o.memory
     if not isinstance(step, Effect | BackOff) or isinstance(step, ForgetTransfer):
         return step
@@ -103,7 +103,7 @@ def held_back(o: Observed, step: Step) -> Step:
         return step
     error = memory.last_error
     if error is not None and error.reason == NO_TRANSFER_SLOT:
-        return step  # the tick was started because a slot is free, and asking for one costs nothing
+        return step  # the run was woken because a slot is free, and requesting one costs nothing
     seconds = (memory.next_try_at - o.now).total_seconds()
     if seconds <= 0:
         return step
@@ -119,7 +119,7 @@ USELESS_IMAGE = frozenset({"killed", "deactivated"})
 
 
 def first_usable(resources: Sequence[R], useless: frozenset[str]) -> R | None:
-    """The oldest resource that is not useless, or else the oldest. If two carry our tag, the first one counts."""
+    """Return the first (oldest) resource whose status is not in `useless`, or else the first of all, or None."""
     usable = [resource for resource in resources if resource.status not in useless]
     return next(iter(usable or resources), None)
 
@@ -129,13 +129,13 @@ def queued(o: Observed) -> Step | None:
 
 
 def age_seconds(o: Observed, step: str) -> float:
-    """Seconds since `step` began. 0 if it never did."""
+    """Return the seconds since `step` began, or 0 if it never did."""
     intent = intents.find(o.memory, step)
     return 0.0 if intent is None else intents.age_seconds(intent, o.now)
 
 
 def settling(o: Observed, step: str) -> Wait | None:
-    """Wait while a create without an answer may still take effect."""
+    """Return a wait while the resource that `step` requested may still appear, else None."""
     seconds = intents.unsettled_seconds(o.memory, step, o.now)
     if seconds <= 0:
         return None
@@ -143,16 +143,14 @@ def settling(o: Observed, step: str) -> Wait | None:
 
 
 def remove_failed(o: Observed, step: str, delete: Delete, error: CinderbankError) -> Step:
-    """Delete the useless resource that `step` created, so that the step is repeated. Raises `error` if `retry_limit` is
-    reached."""
+    """Return the throttled `delete` of a failed resource, so that `step` repeats. Raise `error` past `retry_limit`."""
     if intents.tries(o.memory, step) > o.request.retry_limit:
         raise error
     return paced(o, delete)
 
 
 def before_fresh_try(o: Observed, step: str, error: CinderbankError) -> Wait | None:
-    """What has to happen before `step` is repeated because its resource disappeared, as `error` says. None: repeat it
-    now. Raises `error` if `retry_limit` is reached."""
+    """Return the wait before `step` recreates its lost resource, or None. Raise `error` past `retry_limit`."""
     if not intents.made_something(o.memory, step):
         return None
     tries = intents.tries(o.memory, step)
@@ -205,8 +203,8 @@ MENDABLE = frozenset(
         "KeyManagerNotFound",
     }
 )
-"""The transfer reports these as not retryable. But a right, a BackupBank or a catalogue may be corrected in the
-meantime, and during an upgrade a job may have another version than the operator (InvalidJob)."""
+"""The transfer reports these as not retryable. But a permission, a BackupBank or the service catalog may be corrected
+in the meantime, and during an upgrade a job may have another version than the operator (InvalidJob)."""
 
 POLL_SECONDS = 5.0
 SILENT_SECONDS = 25.0
@@ -214,7 +212,7 @@ SILENT_SECONDS = 25.0
 
 
 def transfer_step(o: Observed) -> Step | None:
-    """What follows from the state of the transfer; see the table above."""
+    """Return the step for a running or failed job: wait, or discard it for a retry. Raise if the run must fail."""
     match o.transfer:
         case JobRunning(waiting=waiting) as job if waiting:
             reason = "JobSuspended" if job.is_suspended else "Starting" if job.is_starting else "PodNotStarted"
@@ -248,8 +246,8 @@ def _movement(moved_at: datetime | None, now: datetime) -> str:
 
 
 def as_shown(progress: TransferProgress, o: Observed) -> TransferProgress:
-    """The progress without what only the operator knows to be misleading. A job that stalls reports nothing more, and one
-    that repeats the way of an earlier attempt may be much faster there than later."""
+    """Return the progress without a misleading rate or ETA. A stalled job stops updating both, and a job that repeats
+    the work of an earlier attempt may be much faster now than later."""
     job = o.transfer
     if not isinstance(job, JobRunning) or job.moved_at is None or is_silent(job.moved_at, o.now):
         return replace(progress, rate_bytes_per_second=0.0, eta_seconds=None)
@@ -262,18 +260,18 @@ def is_silent(moved_at: datetime, now: datetime) -> bool:
 
 
 def missing_manifest(o: Observed) -> Step | None:
-    """Discards the transfer of a backup that has succeeded without a manifest: else the rule `sealing` would apply."""
+    """Retry a backup job that has succeeded. It wrote no manifest, or the rule `commit_if_ready` would have applied."""
     if not isinstance(o.transfer, TransferSucceeded):
         return None
     return counted(o, Retryable("the transfer succeeded, but its manifest does not exist", reason="ManifestMissing"))
 
 
 def counted(o: Observed, error: CinderbankError) -> ForgetTransfer:
-    """Discard the failed transfer for another attempt, or end the run after `retry_limit` more attempts."""
-    failed, limit = intents.tries(o.memory, intents.TRANSFER_ERRORS), o.request.retry_limit
-    if failed < limit:
+    """Return the step that discards the failed transfer and counts a retry. Raise once `retry_limit` is used up."""
+    failures, limit = intents.tries(o.memory, intents.TRANSFER_ERRORS), o.request.retry_limit
+    if failures < limit:
         return ForgetTransfer(error, counts=True)
-    message = f"{error.message} (attempt {failed + 1} of {limit + 1}, the last one)"
+    message = f"{error.message} (attempt {failures + 1} of {limit + 1}, the last one)"
     raise ResourceFailed(message, reason=error.reason)
 
 
@@ -291,7 +289,6 @@ STUBBORN_TRIES = 3
 
 
 def still_there(images: Iterable[ImageFacts]) -> list[ImageFacts]:
-    """The images that Glance has not deleted yet."""
     return [image for image in images if image.status not in GONE_IMAGE]
 
 
@@ -300,13 +297,13 @@ def end_transfer(o: Observed) -> CancelTransfer | None:
 
 
 def delete_images(o: Observed, images: Iterable[ImageFacts]) -> DeleteImage | Wait | None:
-    """Delete the first image that still exists. None if there is none."""
-    left = still_there(images)
-    return paced(o, DeleteImage(left[0].id)) if left else None
+    """Return the step that deletes the first existing image, or None if there is none."""
+    remaining = still_there(images)
+    return paced(o, DeleteImage(remaining[0].id)) if remaining else None
 
 
 def delete_volumes(o: Observed, volumes: Sequence[VolumeFacts]) -> DeleteVolume | Wait | None:
-    """Delete the first volume that can be deleted, or wait for the others. None if there is none."""
+    """Return the step that deletes the first deletable volume, or else a wait. Return None if there are no volumes."""
     for volume in volumes:
         if volume.status in DELETABLE_VOLUME:
             return paced(o, DeleteVolume(volume.id))
@@ -317,7 +314,7 @@ def delete_volumes(o: Observed, volumes: Sequence[VolumeFacts]) -> DeleteVolume 
 
 
 def deleting_seconds(o: Observed, step: str) -> float:
-    """Seconds since this delete was requested. While Cinder does not allow it yet: since the clean-up began."""
+    """Return the seconds since the delete `step` was requested or, until then, since the clean-up began."""
     outcome = o.memory.outcome
     if outcome is None or intents.find(o.memory, step) is not None:
         return age_seconds(o, step)
@@ -325,7 +322,7 @@ def deleting_seconds(o: Observed, step: str) -> float:
 
 
 def wait_until_settled(o: Observed, *steps: str) -> Wait | None:
-    """Wait as long as a create without an answer may still take effect."""
+    """Return a wait while an unconfirmed request of any of `steps` may still take effect, else None."""
     seconds = max(intents.unsettled_seconds(o.memory, step, o.now) for step in steps)
     if seconds <= 0:
         return None
@@ -334,37 +331,37 @@ def wait_until_settled(o: Observed, *steps: str) -> Wait | None:
 
 
 def late(o: Observed, clean: Callable[[], Step | None]) -> Step | None:
-    """For an object that has ended: `clean` deletes what an unanswered request creates late. None if no request can take
-    effect any more."""
-    outcome, left = o.memory.outcome, intents.lost(o.memory, o.now)
+    """Return the next step of a finished run with unanswered requests, else None. Poll until they can no longer take
+    effect, and use `clean` to delete whatever they create."""
+    outcome, pending = o.memory.outcome, intents.lost(o.memory, o.now)
     if outcome is None or not intents.has_lost(o.memory):
         return None
-    if o.is_offline and (left or not o.identity.deleting):
+    if o.is_offline and (pending or not o.identity.deleting):
         return BackOff(Unavailable("it is not known whether an unanswered request has taken effect"))
     if not o.is_offline and (step := clean()):
         return step
-    if not left:
+    if not pending:
         return Finish(outcome)
-    seconds = max(intents.LATE_SECONDS - intents.age_seconds(each, o.now) for each in left)
+    seconds = max(intents.LATE_SECONDS - intents.age_seconds(each, o.now) for each in pending)
     return Wait(min(seconds, LATE_POLL_SECONDS), "Settling", "waiting in case an unanswered request still takes effect")
 
 
 def is_stubborn(memory: Memory) -> bool:
-    """True if the clean-up has failed so often that the user should know."""
+    """Return True if the clean-up has failed so often that the user should know."""
     repeats = [each.tries for each in memory.intents if each.step.startswith("delete-")]
     return max(memory.failures, *repeats, 0) >= STUBBORN_TRIES
 
 
 def paced(o: Observed, delete: D) -> D | Wait:
-    """The delete, or a wait if the same resource was deleted a moment ago."""
+    """Return `delete`, or a growing wait if the deletion of the same resource was requested recently."""
     last = intents.find(o.memory, delete.intent)
     if last is None or last.resource_id != delete.resource_id:
         return delete
-    rest = again_seconds(last.tries, o.identity.uid) - intents.age_seconds(last, o.now)
-    if rest <= 0:
+    seconds = again_seconds(last.tries, o.identity.uid) - intents.age_seconds(last, o.now)
+    if seconds <= 0:
         return delete
-    what = f"{delete.kind} {delete.resource_id}"
-    return Wait(rest, "CleaningUp", f"{what} was deleted {last.tries} time(s) and still exists")
+    resource = f"{delete.kind} {delete.resource_id}"
+    return Wait(seconds, "CleaningUp", f"{resource} was deleted {last.tries} time(s) and still exists")
 
 
 def undeletable_volume(volume: VolumeFacts) -> str:
@@ -388,21 +385,19 @@ HELD_BEAT_SECONDS = 300.0
 
 
 def untouched(o: Observed) -> Step | None:
-    """An object that was deleted before it got our finalizer needs no clean-up."""
+    """Return Idle for an object that was deleted before it got our finalizer, because it needs no clean-up."""
     return Idle() if o.identity.deleting and not o.identity.has_finalizer else None
 
 
 def guarded(o: Observed) -> Step | None:
-    """Add the finalizer again if someone removed it."""
     return None if o.identity.has_finalizer else AddFinalizer()
 
 
 def released(o: Observed, *, keeps_end_product: bool, delete_end_product: Callable[[], Step | None]) -> Step:
-    """What is left to do for an object whose outcome is final.
+    """Return the next step of a finished object, which has the finalizer only if `keeps_end_product` is true.
 
-    `keeps_end_product` is true if deleting the object must also delete its result: the backup or the restored volume.
-    `delete_end_product` is called only then, and only while the object is being deleted. It returns None if nothing is
-    left.
+    That flag means that deleting the object also deletes its result, the backup or the restored volume. During such a
+    deletion, `delete_end_product` supplies the steps, until it returns None.
     """
     identity = o.identity
     if identity.deleting:

@@ -1,7 +1,7 @@
-"""The data of one tick: the request, what status remembers, what was observed, and the report.
+"""The data of one reconciliation: the request, the persisted state (`Memory`), the observation and the report.
 
-controllers/runs/reconciler.py creates a record from a custom resource, and writes memory and report into its status. The report is never
-read back.
+controllers/runs/reconciler.py builds a `Record` from a custom resource, and writes the state and the report into its
+status. The report is never read back.
 """
 
 from __future__ import annotations
@@ -77,7 +77,7 @@ class Transport(StrEnum):
 
     @property
     def disk_format(self) -> str:
-        """Glance's name of the format. raw if none was chosen."""
+        """Glance's name of the format, or `raw` if none was chosen."""
         return "raw" if self is Transport.AUTO else self.value.lower()
 
     @property
@@ -141,19 +141,14 @@ class Request:
 
 @dataclass(frozen=True, slots=True)
 class Intent:
-    """A record that an effect was about to begin. It is written before a create, so that a lost answer is noticed.
-
-    Only the latest intent of each step is kept.
-    """
+    """The latest start of one step. It is written before a create, so that a lost response is noticed."""
 
     step: str
     at: datetime
     tries: int = 1
-    """How often this step was started because what it had created failed or disappeared. 0 if the earlier tries do not
-    count."""
+    """How often the step was started, counting retries after its resource failed or disappeared. 0 after a reset."""
     resource_id: str = ""
-    """The id that the cloud returned or that a listing showed. Empty while it is unknown whether the resource
-    exists."""
+    """The ID from the cloud's response or from a listing. Empty while it is unknown whether the resource exists."""
     seen: bool = False
     """True once a later read has confirmed the effect. Nothing of this intent can appear late any more."""
 
@@ -179,7 +174,7 @@ class DelayState(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Delay:
-    """What has held a run up since its last progress; see runs/wait_limits.py. Its seconds are counted up to `at`."""
+    """What has delayed a run since its last progress (runs/wait_limits.py). The seconds are counted up to `at`."""
 
     state: DelayState
     reason: str
@@ -205,12 +200,12 @@ class Outcome:
 
 @dataclass(frozen=True, slots=True)
 class Memory:
-    """What status has to remember: only what cannot be observed in the cloud or in the bank."""
+    """The state of a run that is persisted in its status: only what cannot be observed in the cloud or the bank."""
 
     project: str | None = None
     """The OpenStack project in which the run creates its resources."""
     cloud: str | None = field(default=None, kw_only=True)
-    """The same for people."""
+    """The cloud, project and region, for display."""
     nodes_project: str | None = None
     """Set if a volume has to be moved into this project before it can be attached."""
     backup_id: BackupId | None = None
@@ -220,7 +215,7 @@ class Memory:
     source: VolumeFacts | None = None
     """The source volume as it was when the run began. Its status is not current."""
     claim: ClaimedVolume | None = None
-    """For a backup: the claim that led to the source volume. For a restore: the claim that gets the new volume."""
+    """For a backup: the PVC that led to the source volume. For a restore: the PVC that gets the new volume."""
     snapshot_taken_at: datetime | None = None
     size_bytes: int | None = None
     content_hash: str | None = None
@@ -241,7 +236,7 @@ class Memory:
     completed_at: datetime | None = None
     delay: Delay | None = field(default=None, kw_only=True)
     furthest_bytes: int | None = field(default=None, kw_only=True)
-    """The most that any attempt of the present transfer has processed."""
+    """The most bytes that any attempt of the current transfer has processed."""
 
     @property
     def has_standby_volume(self) -> bool:
@@ -268,7 +263,7 @@ M = TypeVar("M", bound=Memory)
 
 
 def known(value: T | None) -> T:
-    """A value that memory must contain at this point. Raises ResourceFailed (StatusLost) if it is missing."""
+    """Return a value that the persisted state must have by now. Raise ResourceFailed (StatusLost) if it is None."""
     if value is None:
         raise ResourceFailed(
             "the status of this object was emptied or edited, and does not contain what the operator needs to"
@@ -295,7 +290,7 @@ class Record:
 
 @dataclass(frozen=True, slots=True)
 class Observed(Record):
-    """Everything that the next step depends on, as it was observed in this tick.
+    """Everything that the next step depends on, as it was observed in this reconciliation.
 
     Resources are those with cinderbank's tag or name for this object, oldest first. Volumes are read before images. So
     if a volume was `available`, its upload had ended before the image was read, and an image that is not `active` has
@@ -306,7 +301,7 @@ class Observed(Record):
     is_offline: bool = False
     """True if the cloud or the bank cannot be reached. Then nothing below was observed."""
     no_room: CinderbankError | None = None
-    """Why nothing may be created in the cloud yet: others come first."""
+    """Set while the run waits in the run queue, and so may create nothing in the cloud."""
     shortage: Shortage | None = field(default=None, kw_only=True)
     """Why the quota does not allow the next step."""
     volumes: Sequence[VolumeFacts] = ()
@@ -320,12 +315,12 @@ class Observed(Record):
     """The Ceph clusters that may be used. Observed to choose the transport, and before each job."""
     runs_at_once: int = field(default=1, kw_only=True)
     no_glance: str = field(default="", kw_only=True)
-    """This field and the one before it are never observed. They remain for compat/transport_choice.py and its callers."""
+    """`runs_at_once` and `no_glance` are never observed. They remain for compat/transport_choice.py and its callers."""
     device: DeviceFacts | None = None
     moved: frozenset[VolumeId] = frozenset()
-    """Those of `volumes` that are in the project of the nodes."""
+    """The IDs of the `volumes` that are in the project of the nodes."""
     unread: CinderbankError | None = field(default=None, kw_only=True)
-    """Why a part of the above is missing. Only a clean-up continues then, with the rest."""
+    """The error that left this observation incomplete. Only a clean-up continues then, with what could be read."""
     unread_kinds: tuple[str, ...] = field(default=(), kw_only=True)
 
 
@@ -341,7 +336,7 @@ class Temporary:
 
 @dataclass(frozen=True, slots=True)
 class Report:
-    """What the status shows to users. It is computed again in every tick."""
+    """What the status shows to users. It is computed again in every reconciliation."""
 
     phase: Phase
     conditions: tuple[Condition, ...]

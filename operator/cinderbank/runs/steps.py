@@ -1,10 +1,10 @@
-"""The steps that backups and restores share, and the clients that a step gets (`TickContext`).
+"""The steps that backups and restores share, and the clients that a step gets (`ReconcileContext`).
 
 The rules decide on a step. Its method `perform` then has at most one effect outside of the operator.
 
 `intent` is the name under which `Memory.intents` records that the step was begun. A `durable` intent is written to the
 object, with its optimistic lock, before the effect. Creates need that: Cinder and Glance have no idempotency token, so
-a resource whose answer was lost has to be searched for. Other intents are written afterwards. They limit and count
+a resource whose response was lost has to be searched for. Other intents are written afterwards. They limit and count
 repeated actions.
 """
 
@@ -43,22 +43,21 @@ from cinderbank.runs.state import (
 
 
 class Records(Protocol):
-    """Reads and writes the stored state of ONE object, as it was when this tick began.
+    """Reads and writes the stored state of one object, as it was when this reconciliation began.
 
-    `remember` writes an intent. It MUST be durable before it returns. It MUST raise Conflict if anyone has changed the
-    object since the tick began (resourceVersion), so that of two operators only one continues with a create.
+    `remember` writes an intent. It must be durable before it returns. It must raise Conflict if anyone has changed the
+    object since the reconciliation began (resourceVersion), so that of two operators only one continues with a create.
     """
 
     def remember(self, memory: Memory, report: Report) -> None:
-        """Write memory and report now, with the optimistic lock. Raises Conflict, Unavailable, and SourceGone if the
-        object does not exist any more."""
+        """Write the status now, with the optimistic lock. Raise Conflict, Unavailable, or SourceGone if deleted."""
 
     def publish(self, memory: Memory, report: Report) -> None:
-        """Write memory and report at the end of a tick. Writes nothing if nothing changed, and progress alone only at a
-        limited rate. Raises the same errors as `remember`."""
+        """Write the status at the end of a reconciliation, if it has changed. Rate-limit writes that change only the
+        progress. Raise the same errors as `remember`."""
 
     def add_finalizer(self) -> None:
-        """Add cinderbank's finalizer. Idempotent. MUST be called before the first effect."""
+        """Add cinderbank's finalizer. Idempotent. Must be called before the first effect."""
 
     def remove_finalizer(self) -> None:
         """Remove cinderbank's finalizer. Idempotent. The object may not exist any more when this returns."""
@@ -69,7 +68,7 @@ class Records(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Offline:
-    """What a tick works with if the cloud or the bank cannot be reached."""
+    """The part of a reconciliation's context that is available without the cloud and the bank."""
 
     records: Records
     clock: Clock
@@ -77,7 +76,7 @@ class Offline:
 
 @dataclass(frozen=True, slots=True)
 class TickContext(Offline):
-    """What a tick works with: the clients of one cloud and one bank, and the record of one object."""
+    """The context of a reconciliation: the clients of one cloud and one bank, and the record of one object."""
 
     cinder: Cinder
     glance: Glance
@@ -93,14 +92,14 @@ class TickContext(Offline):
     whereabouts: str = field(default="", kw_only=True)
     """Cloud, project and region, for people."""
     take_turn: Callable[[], CinderbankError | None] = lambda: None
-    """Returns why the object must not create anything in the cloud yet; None once it is its turn."""
+    """Requests a slot in the run queue. Returns None once the run has one, or else why it must wait."""
     ask_quota: Callable[[Question], Shortage | None] = field(default=ask_alone, kw_only=True)
     """Reserves quota for the object, or returns why it cannot."""
     count_runs: Callable[[], int] = field(default=lambda: 1, kw_only=True)
     """Returns how many runs of this kind work at once in the same cloud and bank, this one included."""
     is_bank_read_only: bool = field(default=False, kw_only=True)
     try_bank: Callable[[], None] = field(default=lambda: None, kw_only=True)
-    """Raises why the bank would refuse a new backup. For a backup whose snapshot comes before its session."""
+    """Raises if the bank would refuse a new backup. Needed when the snapshot is taken before the session opens."""
     ceph: CephKeys | None = field(default=None, kw_only=True)
     """None if no Ceph cluster is configured."""
     devices: Devices | None = None
@@ -110,7 +109,7 @@ class TickContext(Offline):
 
 
 def owner_of(volume_id: str, o: Observed, context: TickContext) -> Cinder:
-    """The client of the project that has this volume now."""
+    """Return the Cinder client of the project that currently owns this volume."""
     return known(context.devices).cinder() if volume_id in o.moved else context.cinder
 
 
@@ -120,7 +119,7 @@ class Step(ABC):
     durable: ClassVar[bool] = False
 
     def begun(self, memory: M, now: datetime) -> M:
-        """Memory after this step began."""
+        """Return the persisted state with the intent of this step recorded."""
         if not self.intent:
             return memory
         if self.intent == intents.TRANSFER:
@@ -130,10 +129,8 @@ class Step(ABC):
 
     @abstractmethod
     def perform(self, o: Any, context: Any, memory: Any) -> Any:
-        """Take the step. It has at most one effect. `o` is the observation that the step was decided on.
-
-        Returns `memory`, which already contains the intent, with the result. Raises what the ports raise.
-        """
+        """Take the step, with at most one effect, and return `memory` with its result. `memory` already contains the
+        intent, and `o` is the observation that led to the step. Errors of the clients propagate."""
 
 
 class Effect(Step):
@@ -141,8 +138,7 @@ class Effect(Step):
 
     __slots__ = ()
     ends_when_gone: ClassVar[bool] = False
-    """True if SourceGone ends the run. Otherwise a resource disappeared since it was observed, and the next tick
-    decides."""
+    """True if SourceGone ends the run. Otherwise the next reconciliation decides what the missing resource means."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -161,7 +157,7 @@ class Wait(Step):
     reason: str
     message: str
     lacks_timeout: bool = field(default=False, compare=False)
-    """True if the wait counts as a delay, although its reason is in `runs.wait_limits.WORK` or `QUEUES`."""
+    """True if the wait counts as a delay, even with a reason that runs/wait_limits.py treats as work or as queueing."""
 
     def perform(self, o: Observed, context: Offline, memory: M) -> M:
         return memory
@@ -179,7 +175,7 @@ class BackOff(Step):
 
 @dataclass(frozen=True, slots=True)
 class AddFinalizer(Step):
-    """Comes before the first effect, so that `kubectl delete` cannot leave resources behind."""
+    """Add the finalizer before the first effect, so that `kubectl delete` cannot leave resources behind."""
 
     def perform(self, o: Observed, context: Offline, memory: M) -> M:
         context.records.add_finalizer()
@@ -188,7 +184,7 @@ class AddFinalizer(Step):
 
 @dataclass(frozen=True, slots=True)
 class RemoveFinalizer(Step):
-    """Comes once nothing is left that has to be deleted with the object."""
+    """Remove the finalizer, once nothing remains that has to be deleted with the object."""
 
     def perform(self, o: Observed, context: Offline, memory: M) -> M:
         context.records.remove_finalizer()
@@ -197,7 +193,7 @@ class RemoveFinalizer(Step):
 
 @dataclass(frozen=True, slots=True)
 class Conclude(Step):
-    """Remember how the run will end once all temporary resources are deleted."""
+    """Record how the run will end once all temporary resources are deleted."""
 
     outcome: Outcome
 
@@ -211,8 +207,7 @@ class Conclude(Step):
 
 @dataclass(frozen=True, slots=True)
 class Finish(Step):
-    """Remember that the run has ended and never changes again. Only unanswered requests stay in memory, as
-    `runs.rules.late` needs them."""
+    """Record the final outcome. Keep only the intents of unanswered requests, for `runs.rules.clean_up_late`."""
 
     outcome: Outcome
 
@@ -246,7 +241,7 @@ class ForgetTransfer(Effect):
 
 @dataclass(frozen=True, slots=True)
 class ChooseTransport(Step):
-    """Remember the transport, so that a restart of the operator does not change it."""
+    """Record the transport, so that a restart of the operator does not change it."""
 
     choice: TransportChoice
 
@@ -257,8 +252,7 @@ class ChooseTransport(Step):
 
 @dataclass(frozen=True, slots=True)
 class FallBack(Effect):
-    """Continue with another transport, not counted as a failure. Ends the transfer of the earlier one, whose image is
-    deleted next."""
+    """End the transfer and switch to another transport, without counting a failure. The old image is deleted next."""
 
     choice: TransportChoice
 
@@ -269,10 +263,8 @@ class FallBack(Effect):
 
 
 def refused_format(error: Unsupported, asked: Transport, chosen: Transport | None) -> FallBack:
-    """Fall back to raw because the cloud does not accept the format of an image.
-
-    Raises the error if it has another cause, or if the user requested this format: then with advice what to change.
-    """
+    """Return a fallback to raw if the cloud has refused the image format. Raise `error` if it has another cause, or,
+    with advice, if spec.transport (`asked`) requires this format."""
     if error.reason != IMAGE_FORMAT_REFUSED:
         raise error
     return raw_or_raise(error, asked, chosen, error.reason, error.message)
@@ -281,7 +273,7 @@ def refused_format(error: Unsupported, asked: Transport, chosen: Transport | Non
 def raw_or_raise(
     error: CinderbankError, asked: Transport, chosen: Transport | None, reason: str, what: str
 ) -> FallBack:
-    """Fall back to a raw image. If that is not allowed, raise `error` with advice what to change."""
+    """Return a fallback to a raw image, explained by `what`. If none is allowed, raise `error` with advice."""
     if choice := fallback(asked, chosen, reason, what):
         return FallBack(choice)
     error.message = with_way_out(error.message, asked)
@@ -290,7 +282,7 @@ def raw_or_raise(
 
 @dataclass(frozen=True, slots=True)
 class Delete(Effect):
-    """Delete one resource that cinderbank created. Repeats are counted, and `runs.rules.paced` limits their rate."""
+    """Delete one resource that cinderbank created. Repeats are counted, for `runs.rules.throttle_delete`."""
 
     kind: ClassVar[str]
     resource_id: str

@@ -16,48 +16,47 @@ NOT_BACKED_UP, NOT_RESTORED = "PropertiesNotBackedUp", "PropertiesNotRestored"
 MOST_VALUE_CHARACTERS = 4096
 """The longest value that bank format 1 allows. Cinder and Glance store image properties of 64 KiB."""
 MOST_CHARACTERS = 128 << 10
-"""Of all metadata, and likewise of all image properties. The status of each backup and restore has them."""
+"""The limit for all metadata, and again for all image properties. The status of each backup and restore has them."""
 MOST_TAG_CHARACTERS = 255
 
 NOT_PUT_BACK = re.compile("cinder_encryption_key|os_encrypt|os_decrypt|os_glance|img_signature|signature_verified")
-"""These refer to keys and signatures of another site. With some of them Glance would delete a key together with an
-image."""
+"""These refer to another site's keys and signatures. Some would make Glance delete a key together with an image."""
 
 _SETTABLE = re.compile(r"[a-zA-Z0-9_:. /-]{1,255}")
 """Keys that os-set_image_metadata accepts."""
 
 
 def is_put_back(key: str) -> bool:
-    """True if a restore sets the image property with this key."""
+    """Return True if a restore sets the image property with this key."""
     return bool(_SETTABLE.fullmatch(key)) and not NOT_PUT_BACK.match(key)
 
 
 def storable(volume: VolumeFacts) -> tuple[VolumeFacts, dict[str, str]]:
-    """The volume with what fits into a backup, and the tag that names the rest, if there is any."""
+    """Return the volume with only the properties that fit into a backup, and a tag that names any omitted ones."""
     metadata, properties = _fitting(volume.metadata), _fitting(volume.image_metadata)
-    lost = (volume.metadata.keys() - metadata.keys()) | (volume.image_metadata.keys() - properties.keys())
-    tags = {LEFT_OUT_TAG: named(lost, MOST_TAG_CHARACTERS)} if lost else {}
+    omitted = (volume.metadata.keys() - metadata.keys()) | (volume.image_metadata.keys() - properties.keys())
+    tags = {LEFT_OUT_TAG: named(omitted, MOST_TAG_CHARACTERS)} if omitted else {}
     return replace(volume, metadata=metadata, image_metadata=properties), tags
 
 
 def _fitting(entries: Mapping[str, str]) -> dict[str, str]:
-    """Short ones first: they decide how a server boots."""
-    room, kept = MOST_CHARACTERS, set()
+    """Return the entries that fit the size limits. Prefer short ones, because they decide how a server boots."""
+    budget, kept = MOST_CHARACTERS, set()
     for size, key in sorted((len(key) + len(value), key) for key, value in entries.items()):
-        if size <= room and len(entries[key]) <= MOST_VALUE_CHARACTERS:
+        if size <= budget and len(entries[key]) <= MOST_VALUE_CHARACTERS:
             kept.add(key)
-            room -= size
+            budget -= size
     return {key: value for key, value in entries.items() if key in kept}
 
 
 def not_backed_up(tags: Mapping[str, str]) -> str:
-    """What a backup with these tags lacks, in words. Empty if nothing."""
+    """Return a message about the properties that a backup with these tags lacks, or an empty string."""
     keys = tags.get(LEFT_OUT_TAG, "")[:MOST_TAG_CHARACTERS]
     return keys and f"the backup lacks metadata or image properties that are too long for it ({keys})"
 
 
 def named(keys: Iterable[str], most_characters: int = 2000) -> str:
-    """The keys, sorted, as far as they fit; the others are counted."""
+    """Return the sorted keys as a comma-separated text. Those that do not fit are only counted."""
     names = sorted(key[:100] for key in keys)
     text = ", ".join(names)
     for shown in range(len(names) - 1, 0, -1):

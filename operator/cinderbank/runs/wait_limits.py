@@ -1,15 +1,15 @@
-"""One clock for whatever holds a run up: it keeps the cause, says when the run is Stalled, and when it is given up.
+"""One timer for all delays of a run. It records the cause, and decides when the run is Stalled and when it fails.
 
-Every tick ends here, so no rule has to limit its own waits and retries. Pure functions.
+Every reconciliation ends here, so no rule has to limit its own waits and retries. Pure functions.
 
-| the tick | the clock |
+| the reconciliation | the timer |
 |---|---|
 | takes a new step, or sees more bytes than any attempt before | is reset |
 | ends with an error, discards a failed transfer, or waits for anything that is not listed below | runs |
-| waits for WORK, or for its turn | pauses |
+| waits for one of `WORK_REASONS`, or in a queue | pauses |
 | repeats a step, or waits before it does | stays as it is, and so does the cause |
 
-An attempt that fails no further than an earlier one counts in full. docs/reference/timeouts.md lists the limits.
+A failed attempt that got no further than an earlier one counts as delay. docs/reference/timeouts.md lists the limits.
 """
 
 from __future__ import annotations
@@ -27,16 +27,16 @@ from cinderbank.runs.steps import Conclude, DeleteImage, Effect, Finish, ForgetT
 STALLED_SECONDS = 900
 PATIENCE_SECONDS = 3 * 3600
 TRANSFER_PATIENCE_SECONDS = 8 * 3600
-"""In place of PATIENCE_SECONDS during a transfer that has moved data."""
+"""Replaces `BASE_LIMIT_SECONDS` during a transfer that has moved data."""
 WORK_FACTOR = 4
-"""Each second of work adds this many seconds of patience."""
+"""Each second of work extends the delay limit by this many seconds."""
 LONGEST_PATIENCE_SECONDS = 22 * 3600
 """Leaves time for the clean-up within a day, after which the bank also ends a session without a heartbeat."""
 
 LONGEST_GAP_SECONDS = 2400
-"""More than any back-off. If two ticks are further apart, no operator was running, and the rest does not count."""
+"""Longer than any back-off. In a longer gap between reconciliations no operator ran, so the excess does not count."""
 COUNT_SECONDS = 300
-"""How often the status is written only to count."""
+"""How often the status is written only to update the counters."""
 TRIAL_SECONDS = 120
 """For this long a new attempt still shows why the last one failed, unless it gets further or has a problem of its own."""
 
@@ -54,7 +54,7 @@ HELD_UP = frozenset({DelayState.UNOBSERVED, DelayState.FAILING, DelayState.WAITI
 
 
 def cause_of(memory: Memory) -> Delay | None:
-    """What holds the run up at present."""
+    """Return the delay that blocks the run now, or None if the run is working or queued."""
     delay = memory.delay
     return delay if delay is not None and delay.state in HELD_UP else None
 
@@ -64,22 +64,22 @@ def is_lasting(memory: Memory) -> bool:
 
 
 def worked_seconds(memory: Memory, now: datetime) -> int:
-    """How long the run has worked on its volume and image."""
+    """Return how long the run has worked on its volume and image."""
     if cause := cause_of(memory):
         return cause.worked_seconds
-    made = [each for each in memory.intents if each.step in (intents.VOLUME, intents.IMAGE)]
-    age = max((intents.age_seconds(each, now) for each in made), default=0)
+    creates = [each for each in memory.intents if each.step in (intents.VOLUME, intents.IMAGE)]
+    age = max((intents.age_seconds(each, now) for each in creates), default=0)
     return max(0, int(age) - (0 if memory.delay is None else memory.delay.held_seconds))
 
 
 def patience_seconds(memory: Memory, now: datetime) -> int:
-    """How long the run may be held up while it has resources in the cloud."""
-    least = TRANSFER_PATIENCE_SECONDS if memory.furthest_bytes else PATIENCE_SECONDS
-    return min(least + WORK_FACTOR * worked_seconds(memory, now), LONGEST_PATIENCE_SECONDS)
+    """Return how long the run may be blocked while it has resources in the cloud."""
+    base_seconds = TRANSFER_PATIENCE_SECONDS if memory.furthest_bytes else PATIENCE_SECONDS
+    return min(base_seconds + WORK_FACTOR * worked_seconds(memory, now), LONGEST_PATIENCE_SECONDS)
 
 
 def overdue(memory: Memory, now: datetime) -> Outcome | None:
-    """The outcome of a run that has kept its resources for too long without progress. One that has none may wait on."""
+    """Return a Failed outcome if the run has held cloud resources for too long without progress, else None."""
     delay = memory.delay
     if delay is None or memory.outcome is not None or not intents.has_created(memory):
         return None
@@ -98,27 +98,27 @@ def overdue(memory: Memory, now: datetime) -> Outcome | None:
 
 
 def with_delay(memory: M, o: Observed, step: Step | None, error: CinderbankError | None) -> M:
-    """Memory after a tick that decided on `step` (None if it could not observe), and ended with `error`."""
+    """Return the state with its delay updated after a reconciliation. `step` is None if nothing could be observed."""
     outcome, job = memory.outcome, o.transfer
-    rests = memory.is_final and not o.identity.deleting
-    if rests or outcome != o.memory.outcome or isinstance(step, Conclude | Finish):
+    is_idle = memory.is_final and not o.identity.deleting
+    if is_idle or outcome != o.memory.outcome or isinstance(step, Conclude | Finish):
         return replace(memory, delay=None, furthest_bytes=None)
     if outcome is None and error is None and _is_new(o.memory, step):
         return replace(memory, delay=None, furthest_bytes=None)
     processed = job.progress.bytes_processed if isinstance(job, JobRunning) and job.progress else 0
     if outcome is None and processed > (memory.furthest_bytes or 0):
         memory = replace(memory, delay=None, furthest_bytes=processed)
-    found = _found(memory, o, step, error)
-    if found is None or (found.state is DelayState.QUEUED and not intents.has_created(memory)):
+    delay = _found(memory, o, step, error)
+    if delay is None or (delay.state is DelayState.QUEUED and not intents.has_created(memory)):
         return replace(memory, delay=None)  # thousands may be queued, so that must cost no write
-    found = replace(found, worked_seconds=worked_seconds(memory, o.now) if found.state in HELD_UP else 0)
+    delay = replace(delay, worked_seconds=worked_seconds(memory, o.now) if delay.state in HELD_UP else 0)
     if memory.delay is None:
-        return memory if found.state is DelayState.WORKING else replace(memory, delay=found)
-    return replace(memory, delay=_counted(memory.delay, found, o.now, has_failed=isinstance(step, ForgetTransfer)))
+        return memory if delay.state is DelayState.WORKING else replace(memory, delay=delay)
+    return replace(memory, delay=_counted(memory.delay, delay, o.now, has_failed=isinstance(step, ForgetTransfer)))
 
 
 def _is_new(before: Memory, step: Step | None) -> bool:
-    """True if the success of this step brings the run further."""
+    """Return True if the success of this step advances the run."""
     if step is None or isinstance(step, Wait) or (isinstance(step, Effect) and not step.intent):
         return False
     if isinstance(step, DeleteImage) and before.outcome is None:
@@ -127,14 +127,14 @@ def _is_new(before: Memory, step: Step | None) -> bool:
 
 
 def _found(memory: Memory, o: Observed, step: Step | None, error: CinderbankError | None) -> Delay | None:
-    """State and cause as this tick shows them."""
+    """Return the state and the cause of the delay that this reconciliation shows, or the earlier delay if unchanged."""
     before, working = memory.delay, Delay(DelayState.WORKING, "", "", o.now)
     if error := error or (step.error if isinstance(step, ForgetTransfer) else None):
         needs_person = needs_human(error.reason, retryable=not isinstance(error, Permanent))
         state = DelayState.UNOBSERVED if step is None else DelayState.FAILING
         if not needs_person and (error.reason in QUEUES or error is o.no_room):
             state = DelayState.QUEUED
-        last = memory.last_error  # it stays the same during a back-off, so that a tick in between writes nothing
+        last = memory.last_error  # constant during a back-off, so that an early reconciliation writes nothing
         message = last.message if last is not None and last.reason == error.reason else error.message
         return Delay(state, error.reason, message, o.now, needs_person)
     if memory.failures or _is_on_trial(before, o):
@@ -149,7 +149,7 @@ def _found(memory: Memory, o: Observed, step: Step | None, error: CinderbankErro
 
 
 def _is_on_trial(before: Delay | None, o: Observed) -> bool:
-    """True while a new attempt has not shown that the cause of the last failure is gone."""
+    """Return True while a new attempt has not yet shown that the cause of the last failure is gone."""
     job, begun = o.transfer, intents.find(o.memory, intents.COMPARE) or intents.find(o.memory, intents.TRANSFER)
     if before is None or before.state is not DelayState.FAILING or begun is None or not isinstance(job, JobRunning):
         return False
@@ -158,16 +158,16 @@ def _is_on_trial(before: Delay | None, o: Observed) -> bool:
     return intents.age_seconds(begun, job.moved_at or o.now) < TRIAL_SECONDS
 
 
-def _counted(before: Delay, found: Delay, now: datetime, *, has_failed: bool) -> Delay:
-    """`found`, with the time of `before` and the time since."""
-    passed = int((now - before.at).total_seconds())
-    is_same = (before.state, before.reason, before.message) == (found.state, found.reason, found.message)
-    if is_same and 0 <= passed < COUNT_SECONDS:
+def _counted(before: Delay, delay: Delay, now: datetime, *, has_failed: bool) -> Delay:
+    """Return `delay` with the counters of `before`, plus the time that has elapsed since."""
+    elapsed = int((now - before.at).total_seconds())
+    is_same = (before.state, before.reason, before.message) == (delay.state, delay.reason, delay.message)
+    if is_same and 0 <= elapsed < COUNT_SECONDS:
         return before
-    held, paused, more = before.held_seconds, before.paused_seconds, min(max(passed, 0), LONGEST_GAP_SECONDS)
-    held, paused = (held + more, paused) if before.state in HELD_UP else (held, paused + more)
-    if not is_same and DelayState.QUEUED in (before.state, found.state):
+    held, paused, added = before.held_seconds, before.paused_seconds, min(max(elapsed, 0), LONGEST_GAP_SECONDS)
+    held, paused = (held + added, paused) if before.state in HELD_UP else (held, paused + added)
+    if not is_same and DelayState.QUEUED in (before.state, delay.state):
         paused = 0  # the queue has moved
     if has_failed:
         held, paused = held + paused, 0
-    return replace(found, at=before.at + timedelta(seconds=passed), held_seconds=held, paused_seconds=paused)
+    return replace(delay, at=before.at + timedelta(seconds=elapsed), held_seconds=held, paused_seconds=paused)

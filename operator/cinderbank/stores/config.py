@@ -28,7 +28,7 @@ class BankConfig:
     """A bank, with everything that is needed to open it.
 
     This is also its form in a job file. Jobs outlive an upgrade of the operator and refuse unknown fields, so the form
-    for a bucket MUST NOT change.
+    for a bucket must not change.
     """
 
     location: S3Location | Directory
@@ -39,19 +39,17 @@ class BankConfig:
     bank_id: str | None = None
     """The expected id of the bank."""
     authorities: bytes | None = field(default=None, repr=False)
-    """CA certificates (PEM). They replace `location.ca_file`, because a file of the operator does not exist in a
-    Pod."""
+    """CA certificates (PEM). They replace `location.ca_file`, because a job's Pod lacks the operator's files."""
     chunk_bytes: int = DEFAULT_CHUNK_BYTES
     keks: tuple[KeyEncryptionKey, ...] = ()
     """The bank's key-encryption keys; empty in a bank without encryption."""
     newest_data_key: str | None = None
-    """The newest data key that has encrypted; no older one is used to encrypt."""
+    """The newest data key that has been used to encrypt; no older one is used for that again."""
     accepts_plain: bool = False
     bandwidth_bytes_per_second: Annotated[int, Field(ge=1)] | None = None
     """The bandwidth limit of each transfer to and from the bank; None for no limit."""
     concurrent_transfers: int | None = None
-    """The maximum number of concurrent transfers with this bank, in addition to the slots of the runner; None for no
-    limit."""
+    """The maximum number of concurrent transfers with this bank, or None. The runner's slots apply too."""
     patches: bool | None = None
     """Whether new backups store patches. None: as bank.json says."""
     concurrent_requests: Annotated[int, Field(ge=1)] | None = None
@@ -61,5 +59,5 @@ class BankConfig:
 
     @property
     def place(self) -> str:
-        """Identifies the location. It leaves out the name of the CA file, which differs between operators."""
+        """A key that identifies the location. It omits the name of the CA file, which differs between operators."""
         return repr(self.location if isinstance(self.location, Directory) else replace(self.location, ca_file=None))

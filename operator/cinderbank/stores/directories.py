@@ -34,7 +34,7 @@ _SEEN_BANKS, _SEEN_CONFIGS = "directories", "configuration-files"
 
 
 def absolute(path: Path) -> str:
-    """Symbolic links stay, unless `..` makes the meaning depend on them. Raises InvalidSpec."""
+    """Return the absolute path. Symbolic links are resolved only if it contains `..`. Raises InvalidSpec."""
     found = os.path.realpath(path) if ".." in path.parts else str(path.absolute())
     try:
         found.encode()
@@ -44,7 +44,7 @@ def absolute(path: Path) -> str:
 
 
 def is_bank_or_empty(path: str) -> bool:
-    """True for an existing directory that has a bank.json, or only hidden files."""
+    """Return True for an existing directory that has a bank.json, or only hidden files."""
     try:
         return (names := _visible_names(path)) is not None and (not names or HEADERS[0] in names)
     except OSError:
@@ -60,7 +60,7 @@ def refuse_missing_config(path: str) -> None:
     """Raise InvalidSpec if an absolute path that holds no bank stands for a configuration file."""
     try:
         names = _visible_names(path)
-    except OSError:  # `prepare` reports it
+    except OSError:  # `prepare_directory` reports it
         return
     if _OF_A_BANK.intersection(names or ()):
         if _looks_like_config(path):
@@ -86,10 +86,8 @@ def _looks_like_config(path: str) -> bool:
 
 
 def prepare(store: FilesystemStore, *, creates: bool) -> None:
-    """Return if the directory holds a bank, or may become one now; it is then created if need be.
-
-    Raises InvalidSpec (BankNotFound) with the reason why not, and what the store raises.
-    """
+    """Check that the directory holds a bank or, with `creates`, may become one, and then create it if it is missing.
+    Raises InvalidSpec (BankNotFound) with the reason otherwise, and the errors of the store."""
     path = store.path
     try:
         names = _visible_names(path)
@@ -103,8 +101,8 @@ def prepare(store: FilesystemStore, *, creates: bool) -> None:
         any(store.head(key) is not None for key in HEADERS) or not is_empty(store, *BANK_PREFIXES)
     ):
         return
-    if why := _refusal(path, names):
-        raise _no_bank(path, why)
+    if reason := _refusal(path, names):
+        raise _no_bank(path, reason)
     if not creates:
         state = "the directory does not exist" if names is None else "the directory is empty"
         raise _no_bank(
@@ -126,7 +124,7 @@ def prepare(store: FilesystemStore, *, creates: bool) -> None:
 
 
 def _visible_names(path: str) -> list[str] | None:
-    """None if the directory does not exist."""
+    """Return the sorted names in the directory that are not hidden, or None if it does not exist."""
     try:
         return sorted(each.name for each in Path(path).iterdir() if not is_hidden(each.name))
     except FileNotFoundError:
@@ -134,16 +132,16 @@ def _visible_names(path: str) -> list[str] | None:
 
 
 def _refusal(path: str, names: list[str] | None) -> str:
-    """Say why a place without a bank must not become one; empty if it may."""
+    """Return why no bank may be created at `path`, or "". `names` are its entries, or None if it is missing."""
     real, mounted = Path(os.path.realpath(path)), mounts.read(mounts.MOUNTED)
     if names:
         return f"it has other files, such as {names[0]!r}. Correct the path; a new bank needs an empty directory"
-    seen = [str(each) for each in _records(path, _SEEN_BANKS) if os.path.exists(each)]
+    records = [str(each) for each in _records(path, _SEEN_BANKS) if os.path.exists(each)]
     # Another process may have created the bank, and its record, since the directory was read.
-    if seen and not os.path.exists(os.path.join(path, HEADERS[0])):
+    if records and not os.path.exists(os.path.join(path, HEADERS[0])):
         return (
             "this machine has seen one there before. Is its disk mounted? To start a new bank there on purpose, first"
-            f" run: rm {shlex.join(seen)}"
+            f" run: rm {shlex.join(records)}"
         )
     if point := mounts.missing_mount(real, mounts.read(mounts.CONFIGURED), mounted):
         return f"{point} is in {mounts.CONFIGURED}, but nothing is mounted there. Mount it"
@@ -162,12 +160,12 @@ def _is_disk_in(area: Path, mount: mounts.Mount) -> bool:
     return mount.point.is_relative_to(area) and not (mount.point == area and mount.type == "tmpfs")
 
 
-def _no_bank(path: str, why: str) -> InvalidSpec:
-    return InvalidSpec(f"{path} holds no bank: {why}", reason="BankNotFound")
+def _no_bank(path: str, reason: str) -> InvalidSpec:
+    return InvalidSpec(f"{path} holds no bank: {reason}", reason="BankNotFound")
 
 
 def remember(path: str) -> None:
-    """Note that there is a bank at this path. Which one is not noted: removable disks take turns at one path."""
+    """Record that this path holds a bank, but not which one, because removable disks may alternate at one path."""
     try:
         _write_records(path, _SEEN_BANKS)
     except OSError as error:
@@ -178,7 +176,7 @@ def remember(path: str) -> None:
 
 
 def remember_config(path: Path) -> None:
-    """Note that this path is a configuration file, unless its name shows that or it is a pipe."""
+    """Record that this path is a configuration file, unless its name shows that or it is a pipe."""
     if path.is_file() and not _looks_like_config(name := os.path.abspath(path)):
         with suppress(OSError):  # a bank in S3 needs no writable home directory
             _write_records(name, _SEEN_CONFIGS)
@@ -193,6 +191,6 @@ def _write_records(path: str, kind: str) -> None:
 
 
 def _records(path: str, kind: str) -> list[Path]:
-    """One for the path as given, and one without symbolic links: a link may be on the missing disk, or lead to it."""
+    """Return the state files for `path` as given and as resolved: a link may be on the missing disk or lead to it."""
     names = {hashlib.sha256(os.fsencode(each)).hexdigest()[:16] for each in (path, os.path.realpath(path))}
     return [state_folder() / kind / name for name in sorted(names)]

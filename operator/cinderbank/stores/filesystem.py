@@ -29,13 +29,13 @@ from cinderbank.stores.ownership import match_bank_owner
 TEMPORARY = ".cinderbank.tmp"
 HEADERS = (layout.BANK, layout.second(layout.BANK))
 PAGE_NAMES = 1 << 18
-"""A listing holds so many names of a directory at once: the chunks of 1 TiB. A larger one is read several times."""
+"""The names of a directory that a listing holds at once: the chunks of 1 TiB. A larger one is read repeatedly."""
 UNCACHED_BYTES = 256 << 10
 """A file of this size leaves the page cache once it is durable: reusing its pages costs less than finding new ones."""
 SYNCED_DIRECTORIES = 32
 PLACING_ATTEMPTS = 100
 MTIME_RESOLUTION_SECONDS = 2.0
-"""That of FAT, which is the coarsest."""
+"""The resolution of FAT, which is the coarsest."""
 _OF_SYSTEMS = frozenset({
     "lost+found", "System Volume Information", "$RECYCLE.BIN", "Thumbs.db", "desktop.ini", "@eaDir", "#recycle", "#snapshot",
 })  # fmt: skip
@@ -44,15 +44,15 @@ _NOT_SUPPORTED = (errno.EPERM, errno.EOPNOTSUPP, errno.ENOSYS, errno.EINVAL)
 
 
 def is_hidden(name: str) -> bool:
-    """True for our own files, and for what file systems, NFS clients and file managers leave. These are no objects."""
+    """Return True for names that are not objects: ours, and those of file systems, NFS clients and file managers."""
     return name.startswith(".") or name in _OF_SYSTEMS
 
 
 def translated(error: OSError, root: str, key: str = "", *, writes: bool = False) -> CinderbankError:
-    """Return the error of a bank for that of a system call. None of them means that an object is absent."""
-    what = f"the bank at {root}: cannot {'write' if writes else 'read'} {key or 'the directory'}: {error.strerror}"
+    """Return the bank error for a failed system call. None of these errors means that an object is absent."""
+    message = f"the bank at {root}: cannot {'write' if writes else 'read'} {key or 'the directory'}: {error.strerror}"
     if error.errno in NO_ROOM:
-        return StoreFull(f"{what}; free some space there, or delete backups and run `cinderbank bank gc --run`")
+        return StoreFull(f"{message}; free some space there, or delete backups and run `cinderbank bank gc --run`")
     remedy = {
         errno.EROFS: "mount it read-write, unless errors of the disk have made it read-only (see dmesg)",
         errno.EACCES: f"user {os.geteuid()} needs access to the directory and to everything in it",
@@ -62,19 +62,19 @@ def translated(error: OSError, root: str, key: str = "", *, writes: bool = False
         errno.EXDEV: "a bank must be on one file system",
     }.get(error.errno or 0)
     if remedy is None:
-        return Unavailable(f"{what}; check the disk or the mount", reason="BankUnavailable")
-    return Forbidden(f"{what}; {remedy}", reason="BankNotWritable" if writes else "BankAccessDenied")
+        return Unavailable(f"{message}; check the disk or the mount", reason="BankUnavailable")
+    return Forbidden(f"{message}; {remedy}", reason="BankNotWritable" if writes else "BankAccessDenied")
 
 
 class FilesystemStore:
     """`bank.store.interface.ObjectStore` in an existing directory; thread-safe. Close it when done.
 
-    The directory is opened at the first use, and the store stays with it: once another one is at its path, or its
-    bank.json has vanished, Unavailable is raised. The first write takes the HostLock. Reading writes nothing.
+    The directory is opened at the first use, and the store is bound to it: once another directory is at its path, or
+    its bank.json has vanished, Unavailable is raised. The first write takes the HostLock. Reading writes nothing.
     """
 
     def __init__(self, path: str, concurrent_requests: int | None = None, host: Host | None = None) -> None:
-        """`concurrent_requests` limits how many files are read or written at once. `host` is this one by default."""
+        """`concurrent_requests` limits how many files are read or written at once. `host` defaults to this host."""
         self.path = path
         self._host = host
         self._turn: AbstractContextManager[object] = (
@@ -124,12 +124,12 @@ class FilesystemStore:
     def _reading(self, key: str) -> Iterator[tuple[int, int] | None]:
         """Yield the open file of an object and its size; None if it is absent."""
         *folders, name = _names(key)
-        with self._operation(key) as opened:
+        with self._operation(key) as stack:
             found = None
             with suppress(FileNotFoundError, NotADirectoryError):
-                parent = self._descend(opened, folders)[-1]
+                parent = self._descend(stack, folders)[-1]
                 # Without O_NONBLOCK a named pipe would wait for its writer.
-                file = _open(opened, name, os.O_RDONLY | os.O_NONBLOCK, parent)
+                file = _open(stack, name, os.O_RDONLY | os.O_NONBLOCK, parent)
                 if _is_file(status := os.fstat(file)):
                     found = file, status.st_size
             if found is None:
@@ -139,21 +139,21 @@ class FilesystemStore:
     def list_keys(self, prefix: str, delimiter: str = "", start_after: str = "") -> Iterator[Listed]:
         if delimiter not in ("", "/"):
             raise ValueError(f"a directory cannot be listed by the delimiter {delimiter!r}")
-        *folders, beginning = prefix.split("/")
-        base = prefix.removesuffix(beginning)
+        *folders, name_prefix = prefix.split("/")
+        base = prefix.removesuffix(name_prefix)
         if base:
             _names(base[:-1])
-        with self._operation(prefix) as opened:
+        with self._operation(prefix) as stack:
             try:
-                folder = self._descend(opened, folders)[-1]
+                folder = self._descend(stack, folders)[-1]
             except (FileNotFoundError, NotADirectoryError):
                 self._require_root()
                 return
-            yield from self._rows(folder, base, beginning, start_after, groups=bool(delimiter))
+            yield from self._rows(folder, base, name_prefix, start_after, groups=bool(delimiter))
 
-    def _rows(self, folder: int, base: str, beginning: str, after: str, *, groups: bool) -> Iterator[Listed]:
-        """Yield what is below `folder`, whose key is `base`, from the names with this beginning."""
-        for name in self._sorted_names(folder, base, beginning, after):
+    def _rows(self, folder: int, base: str, name_prefix: str, after: str, *, groups: bool) -> Iterator[Listed]:
+        """Yield the objects below `folder`, whose key is `base`. With `groups`, yield subdirectories as prefixes."""
+        for name in self._sorted_names(folder, base, name_prefix, after):
             key = base + name
             try:
                 if not name.endswith("/"):
@@ -162,8 +162,8 @@ class FilesystemStore:
                         changed = datetime.fromtimestamp(max(status.st_mtime, status.st_ctime), UTC)
                         yield Listed(key, status.st_size, last_modified=changed)
                     continue
-                with ExitStack() as opened:
-                    rows = self._rows(_enter(opened, name[:-1], folder), key, "", after, groups=False)
+                with ExitStack() as stack:
+                    rows = self._rows(_enter(stack, name[:-1], folder), key, "", after, groups=False)
                     if not groups:
                         yield from rows
                     elif next(rows, None) is not None:  # an empty directory is no prefix
@@ -173,25 +173,25 @@ class FilesystemStore:
             except OSError as error:
                 raise translated(error, self.path, key) from error
 
-    def _sorted_names(self, folder: int, base: str, beginning: str, after: str) -> Iterator[str]:
-        """Yield the names that can lead to keys above `after`. That of a directory ends with a slash, which gives the
-        order of whole keys."""
+    def _sorted_names(self, folder: int, base: str, name_prefix: str, after: str) -> Iterator[str]:
+        """Yield the names that can lead to keys above `after`. A directory's name ends with a slash, so that names sort
+        like full keys."""
         last = ""
 
-        def wanted() -> Iterator[str]:
+        def matching_names() -> Iterator[str]:
             with os.scandir(folder) as entries:
                 for entry in entries:
-                    if entry.name.startswith(beginning) and not is_hidden(entry.name):
+                    if entry.name.startswith(name_prefix) and not is_hidden(entry.name):
                         name = entry.name + "/" * entry.is_dir(follow_symlinks=False)
                         if name > last and (base + name > after or (name[-1] == "/" and after.startswith(base + name))):
                             yield name
 
         while True:
-            began, before = time.time(), os.fstat(folder).st_mtime
-            page = heapq.nsmallest(PAGE_NAMES, wanted())
-            if os.fstat(folder).st_mtime != before or abs(began - before) <= MTIME_RESOLUTION_SECONDS:
+            now, mtime = time.time(), os.fstat(folder).st_mtime
+            page = heapq.nsmallest(PAGE_NAMES, matching_names())
+            if os.fstat(folder).st_mtime != mtime or abs(now - mtime) <= MTIME_RESOLUTION_SECONDS:
                 # On tmpfs and btrfs, readdir can miss a file that is replaced meanwhile.
-                page = sorted({*page, *heapq.nsmallest(PAGE_NAMES, wanted())})[:PAGE_NAMES]
+                page = sorted({*page, *heapq.nsmallest(PAGE_NAMES, matching_names())})[:PAGE_NAMES]
             self._require_root()
             yield from page
             if len(page) < PAGE_NAMES:
@@ -201,7 +201,7 @@ class FilesystemStore:
     # Writing
 
     def claim(self) -> HostLock:
-        """Take the right to write, which lasts until `close`. Raises Forbidden (BankInUse, BankNotWritable), and
+        """Take the host lock, which allows writing until `close`. Raises Forbidden (BankInUse, BankNotWritable), and
         StoreFull if not even an empty file can be created."""
         with self._operation("", writes=True):
             self._require_root()
@@ -215,8 +215,8 @@ class FilesystemStore:
 
     def _remove_leftovers(self, lock: HostLock) -> None:
         """Delete the temporary files of writers that were killed."""
-        with ExitStack() as opened, suppress(FileNotFoundError):
-            folder = _enter(opened, TEMPORARY, self._root)
+        with ExitStack() as stack, suppress(FileNotFoundError):
+            folder = _enter(stack, TEMPORARY, self._root)
             for name in os.listdir(folder):
                 writer = name.partition("-")[0]
                 if writer.isdecimal() and int(writer) in WRITERS and not lock.is_running(int(writer)):
@@ -225,10 +225,10 @@ class FilesystemStore:
 
     def put(self, key: str, body: Body, if_absent: bool = False) -> bool:
         names, lock = _names(key), self.claim()
-        with self._turn, self._operation(key, writes=True) as opened:
-            folder = self._descend(opened, [TEMPORARY], creates=True)[-1]
+        with self._turn, self._operation(key, writes=True) as stack:
+            folder = self._descend(stack, [TEMPORARY], creates=True)[-1]
             temporary = f"{lock.writer}-{uuid.uuid4().hex}"
-            opened.callback(_discard, temporary, folder)
+            stack.callback(_discard, temporary, folder)
             _write(temporary, folder, body, self._root)
             if self._has_links is None:
                 self._has_links = _can_link(temporary, folder)
@@ -246,7 +246,7 @@ class FilesystemStore:
             raise OSError(errno.ENOENT, "its directory or its temporary file is repeatedly deleted")
 
     def _place(self, lock: HostLock, source: tuple[int, str], target: tuple[int, str], if_absent: bool) -> bool:
-        """Give a file, by directory and name, its final name. Returns False if `if_absent` is set and that is taken."""
+        """Link or rename a file, given as (directory, name). Return False if `if_absent` and the target exists."""
         if if_absent and self._has_links:
             try:
                 os.link(source[1], target[1], src_dir_fd=source[0], dst_dir_fd=target[0])
@@ -276,14 +276,14 @@ class FilesystemStore:
                     os.close(self._synced.popitem(last=False)[1])
 
     def delete_many(self, keys: Sequence[str]) -> list[DeleteFailure]:
-        """The deletions are durable when it returns."""
+        """Delete the objects durably, and the directories that become empty."""
         paths, failures = sorted(map(_names, keys), key=lambda names: names[:-1]), list[DeleteFailure]()
         if paths:
             self.claim()
         for folders, group in groupby(paths, key=lambda names: names[:-1]):
-            with self._operation("/".join(folders), writes=True) as opened:
+            with self._operation("/".join(folders), writes=True) as stack:
                 try:
-                    path = self._descend(opened, folders)
+                    path = self._descend(stack, folders)
                 except (FileNotFoundError, NotADirectoryError):
                     self._require_root()
                     continue
@@ -297,7 +297,7 @@ class FilesystemStore:
                     except PermissionError as error:
                         failures.append(DeleteFailure("/".join(names), errno.errorcode[error.errno or errno.EPERM]))
                 sync_directory(path[-1])
-                with suppress(OSError):  # the first directory that is not empty ends this
+                with suppress(OSError):  # stop at the first directory that is not empty
                     for parent, name in reversed(list(zip(path, folders, strict=False))):
                         os.rmdir(name, dir_fd=parent)
         return failures
@@ -308,8 +308,8 @@ class FilesystemStore:
     def _operation(self, key: str, *, writes: bool = False) -> Iterator[ExitStack]:
         """Yield a stack for open files, and translate the errors of the block."""
         try:
-            with ExitStack() as opened:
-                yield opened
+            with ExitStack() as stack:
+                yield stack
         except OSError as error:
             raise translated(error, self.path, key, writes=writes) from error
 
@@ -320,16 +320,16 @@ class FilesystemStore:
                 self._opened_root = os.open(self.path, _DIRECTORY)
             return self._opened_root
 
-    def _descend(self, opened: ExitStack, folders: Sequence[str], *, creates: bool = False) -> list[int]:
-        """Open the root and each of these directories below it."""
-        path = [self._open_root(opened)]
+    def _descend(self, stack: ExitStack, folders: Sequence[str], *, creates: bool = False) -> list[int]:
+        """Open the root and these nested directories below it. Return all descriptors, the root's first."""
+        path = [self._open_root(stack)]
         if not self._had_header and self._has_header():
             self._had_header = True
         for name in folders:
             if creates and not _exists(name, path[-1]):
                 with suppress(FileExistsError):
                     os.mkdir(name, dir_fd=path[-1])
-            path.append(_enter(opened, name, path[-1]))
+            path.append(_enter(stack, name, path[-1]))
             if creates:  # also if it existed: its creator may have been killed before this step
                 match_bank_owner(path[-1], self._root)
         return path
@@ -337,18 +337,18 @@ class FilesystemStore:
     def _has_header(self) -> bool:
         return any(_exists(key, self._root) for key in HEADERS)
 
-    def _open_root(self, opened: ExitStack) -> int:
+    def _open_root(self, stack: ExitStack) -> int:
         """Open the root again, by its path. Raises Unavailable if that leads elsewhere now."""
         with suppress(FileNotFoundError, NotADirectoryError):
-            opened.callback(os.close, root := os.open(self.path, _DIRECTORY))
+            stack.callback(os.close, root := os.open(self.path, _DIRECTORY))
             if os.path.sameopenfile(root, self._root):
                 return root
         raise self._gone()
 
     def _require_root(self) -> None:
         """Raise Unavailable unless the bank is still there. Only then does a missing file mean an absent object."""
-        with ExitStack() as opened:
-            self._open_root(opened)
+        with ExitStack() as stack:
+            self._open_root(stack)
         if self._had_header and not self._has_header():
             raise self._gone()
 
@@ -368,15 +368,15 @@ def _names(key: str) -> list[str]:
     return names
 
 
-def _open(opened: ExitStack, name: str, flags: int, parent: int) -> int:
+def _open(stack: ExitStack, name: str, flags: int, parent: int) -> int:
     file = os.open(name, flags | os.O_NOFOLLOW, dir_fd=parent)
-    opened.callback(os.close, file)
+    stack.callback(os.close, file)
     return file
 
 
-def _enter(opened: ExitStack, name: str, parent: int) -> int:
+def _enter(stack: ExitStack, name: str, parent: int) -> int:
     try:
-        return _open(opened, name, _DIRECTORY, parent)
+        return _open(stack, name, _DIRECTORY, parent)
     except NotADirectoryError:
         _is_file(os.stat(name, dir_fd=parent, follow_symlinks=False))  # a symbolic link gives this error too
         raise
@@ -391,7 +391,7 @@ def _exists(name: str, parent: int) -> bool:
 
 
 def _is_file(status: os.stat_result) -> bool:
-    """False for a directory. Raises OSError for anything else: a link may stand for objects on another disk."""
+    """Return False for a directory. Raises OSError for a special file or a link, which may hide objects elsewhere."""
     if not (stat.S_ISREG(status.st_mode) or stat.S_ISDIR(status.st_mode)):
         raise OSError(errno.ELOOP, "it is, or lies below, a symbolic link or a special file")
     return stat.S_ISREG(status.st_mode)

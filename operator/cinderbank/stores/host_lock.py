@@ -3,10 +3,10 @@
 A writer holds locks on single bytes of an empty file. They belong to its open file, so they end with kill -9 too:
 
     byte 0                exclusive, for a moment: while a writer joins, and around a rename that must not replace
-    a byte of HOSTS       shared by the writers of one host; a lock on any other byte of this range is another host
-    a byte of WRITERS     shows that the temporary files with this number are in use
+    `HOST_OFFSETS`        one is shared by the writers of one host; a lock on any other of them is another host
+    `WRITER_OFFSETS`      one shows that the temporary files with this number are in use
 
-An empty directory records the host that wrote last. It gives the name for messages, and tells a host whose locks have
+An empty directory records the host that wrote last. It gives the name for messages, and shows a host whose locks have
 expired that it was replaced. Where locks do not reach other hosts, the record alone decides.
 """
 
@@ -35,7 +35,7 @@ LOCK_FILE = ".cinderbank.lock"
 RECORDS = ".cinderbank.hosts"
 """Has only empty directories, which rclone does not copy: a copy of a bank belongs to no host."""
 WITHOUT_LOCKS = "+nolock"
-"""The end of the record of a host whose locks other hosts do not see."""
+"""Ends the record name of a host whose locks other hosts do not see."""
 HOSTS, WRITERS = range(1, 1 << 30), range(1 << 30, (1 << 31) - 1)
 NO_ROOM = (errno.ENOSPC, errno.EDQUOT)
 _FLOCK = struct.Struct("hhqqi4x")
@@ -44,7 +44,7 @@ _FLOCK = struct.Struct("hhqqi4x")
 class Host(NamedTuple):
     name: str
     boot_id: str
-    """Tells apart two machines of one name."""
+    """Distinguishes two machines with the same name."""
     shares_locks: bool
 
     @classmethod
@@ -68,10 +68,10 @@ class Host(NamedTuple):
 
 
 class HostLock:
-    """The right of one store to write, until it is closed. Thread-safe. Methods raise OSError."""
+    """Allows one store to write, until it is closed. Thread-safe. Methods raise OSError."""
 
     def __init__(self, root: int, path: str, host: Host) -> None:
-        """`root` is the open directory at `path`. Raises Forbidden (BankInUse) if another host has the bank."""
+        """Lock `root`, the open directory at `path`. Raises Forbidden (BankInUse) if another host has the bank."""
         if not hasattr(fcntl, "F_OFD_SETLK"):
             raise OSError(errno.ENOLCK, "only Linux has the locks that are needed")
         self._root, self._path, self._host = root, path, host
@@ -92,7 +92,7 @@ class HostLock:
 
     @contextmanager
     def exclusive(self) -> Iterator[None]:
-        """Exclude all other threads and processes from their blocks."""
+        """Hold a mutex that all threads and processes that write to this bank share."""
         with self._threads:
             self._lock(fcntl.F_WRLCK, 0)
             try:
@@ -112,8 +112,8 @@ class HostLock:
             )
 
     def _join(self) -> None:
-        own = self._host.byte
-        if self._is_locked(range(HOSTS.start, own)) or self._is_locked(range(own + 1, HOSTS.stop)):
+        offset = self._host.byte
+        if self._is_locked(range(HOSTS.start, offset)) or self._is_locked(range(offset + 1, HOSTS.stop)):
             raise Forbidden(
                 f"{_named(self._records())} is writing to the bank at {self._path}, and only one host at a time may;"
                 " try again when its command has ended",
@@ -124,8 +124,8 @@ class HostLock:
         others = [each for each in self._records() if each != self._host.record]
         for other in others:
             record = f"{RECORDS}/{other}"
-            is_ours = other.removesuffix(WITHOUT_LOCKS) == self._host.record.removesuffix(WITHOUT_LOCKS)
-            if not is_ours and (other.endswith(WITHOUT_LOCKS) or not self._host.shares_locks):
+            is_own = other.removesuffix(WITHOUT_LOCKS) == self._host.record.removesuffix(WITHOUT_LOCKS)
+            if not is_own and (other.endswith(WITHOUT_LOCKS) or not self._host.shares_locks):
                 if is_new:
                     os.rmdir(f"{RECORDS}/{self._host.record}", dir_fd=self._root)
                 raise Forbidden(
@@ -135,14 +135,14 @@ class HostLock:
                     reason="BankInUse",
                 )
             os.rmdir(record, dir_fd=self._root)
-        self._lock(fcntl.F_RDLCK, own)
+        self._lock(fcntl.F_RDLCK, offset)
         self._lock(fcntl.F_RDLCK, self.writer)
 
     def _record(self) -> bool:
-        """Return True if the record of this host is new."""
+        """Create the directory that records this host as a writer. Return True if it is new."""
         is_new = False
         try:
-            with ExitStack() as opened:
+            with ExitStack() as stack:
                 folder = self._root
                 for name in (RECORDS, self._host.record):
                     with suppress(FileExistsError):
@@ -151,11 +151,11 @@ class HostLock:
                     # Only root needs to read the directory, which may be another user's.
                     access = os.O_PATH if os.geteuid() else os.O_RDONLY
                     folder = os.open(name, access | os.O_DIRECTORY | os.O_NOFOLLOW, dir_fd=folder)
-                    opened.callback(os.close, folder)
+                    stack.callback(os.close, folder)
                     match_bank_owner(folder, self._root)
             self._is_recorded = True
         except OSError as error:
-            if error.errno not in NO_ROOM or not self._host.shares_locks:  # a full disk needs deletions
+            if error.errno not in NO_ROOM or not self._host.shares_locks:  # deleting must work on a full disk
                 raise
         return is_new
 
@@ -176,8 +176,8 @@ class HostLock:
     def _is_locked(self, span: range) -> bool:
         if not span:  # a length of 0 would mean all that follows
             return False
-        asked = _FLOCK.pack(fcntl.F_WRLCK, os.SEEK_SET, span.start, len(span), 0)
-        return bool(_FLOCK.unpack(fcntl.fcntl(self._file, fcntl.F_OFD_GETLK, asked))[0] != fcntl.F_UNLCK)
+        query = _FLOCK.pack(fcntl.F_WRLCK, os.SEEK_SET, span.start, len(span), 0)
+        return bool(_FLOCK.unpack(fcntl.fcntl(self._file, fcntl.F_OFD_GETLK, query))[0] != fcntl.F_UNLCK)
 
 
 def _named(records: list[str]) -> str:

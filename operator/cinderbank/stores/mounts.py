@@ -38,7 +38,7 @@ def parse(table: str) -> list[Mount]:
 
 
 def read(table: str) -> list[Mount]:
-    """Return the rows of MOUNTED or CONFIGURED; none if this system has no such table."""
+    """Return the rows of the file `PROC_MOUNTS` or `FSTAB`; none if it cannot be read."""
     try:
         return parse(os.fsdecode(Path(table).read_bytes()))
     except OSError:
@@ -47,13 +47,13 @@ def read(table: str) -> list[Mount]:
 
 def mount_of(path: Path, mounts: list[Mount]) -> Mount | None:
     """Return the innermost mount that contains a path without symbolic links. Of two at one point, the later counts."""
-    around = [each for each in reversed(mounts) if path.is_relative_to(each.point)]
-    return max(around, key=lambda each: len(each.point.parts), default=None)
+    enclosing = [each for each in reversed(mounts) if path.is_relative_to(each.point)]
+    return max(enclosing, key=lambda each: len(each.point.parts), default=None)
 
 
 def missing_mount(path: Path, configured: list[Mount], mounted: list[Mount]) -> Path | None:
     """Return the mount point above `path` that is configured and has nothing mounted, if there is one."""
-    wanted, found = mount_of(path, configured), mount_of(path, mounted)
-    if wanted is None or found is None or found.point.is_relative_to(wanted.point):
+    expected, actual = mount_of(path, configured), mount_of(path, mounted)
+    if expected is None or actual is None or actual.point.is_relative_to(expected.point):
         return None
-    return wanted.point
+    return expected.point

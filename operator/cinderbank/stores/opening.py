@@ -1,4 +1,4 @@
-"""Makes a store and a bank of a BankConfig. Nothing is read or written before their first use."""
+"""Opens the store and the bank of a BankConfig. Nothing is read or written before their first use."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ Store = S3Store | FilesystemStore
 
 
 def open_store(config: BankConfig, renewal: Renewal | None = None) -> Store:
-    """The caller closes the store. `renewal` provides new S3 keys when the store refuses them. Raises InvalidSpec."""
+    """Return the store, which the caller closes. `renewal` replaces refused S3 keys. Raises InvalidSpec."""
     if isinstance(config.location, Directory):
         return FilesystemStore(config.location.path, config.concurrent_requests)
     if config.credentials is None:
@@ -32,7 +32,7 @@ def open_store(config: BankConfig, renewal: Renewal | None = None) -> Store:
 
 
 def open_bank(config: BankConfig, store: ObjectStore) -> StoredBank:
-    """`store` is the one at the location of `config`. Raises Unsupported for `at` in a store without versions."""
+    """Return the bank in `store`, which `config` locates. Raises Unsupported for `at` in a store without versions."""
     return StoredBank(
         store,
         config.site,

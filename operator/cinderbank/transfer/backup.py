@@ -1,4 +1,4 @@
-"""Copies a volume, as a device or a Glance image, into a bank. The operator seals the backup afterwards."""
+"""Copies a volume, as a device or a Glance image, into a bank. The operator commits the backup afterwards."""
 
 from __future__ import annotations
 
@@ -35,19 +35,19 @@ def run_backup(
     uploads: UploadSlots | None = None,
     key_manager: KeyManager | None = None,
 ) -> str:
-    """Copy the image or the device into the bank and return the content hash. The intent MUST exist already.
+    """Copy the image or the device into the bank and return the content hash. The intent must exist already.
 
-    Each attempt reads and hashes the whole device or image, and sends only chunks that neither the pinned base nor an
-    earlier attempt has stored. Idempotent: when the manifest exists, nothing is left to do. Nothing is stored before
-    status, format and size of the image were checked, and no manifest when length or hash differ. `key_manager` returns
-    the key of an encrypted volume. `uploads` is for a store that has no line of its own (`bank.store.parallel`). Raises
-    DataCorrupt (ImageSizeMismatch, ManifestNotEncrypted among others), SourceGone (SessionBroken), Forbidden (objects
-    of another site), Unsupported (an unsupported kind of image), and what bank and Glance raise.
+    Each attempt reads the whole volume (with Ceph, it may skip unchanged chunks), and sends only chunks that neither
+    the pinned base nor an earlier attempt has stored. Idempotent: an existing manifest is accepted. Nothing is stored
+    before status, format and size of the image were checked, and no manifest when length or hash differ. `key_manager`
+    returns the key of an encrypted volume. `uploads` is for a store that has no request limiter. Raises DataCorrupt
+    (ImageSizeMismatch, ManifestNotEncrypted among others), SourceGone (SessionBroken), Forbidden (objects of another
+    site), Unsupported (an unsupported kind of image), and what bank and Glance raise.
     """
-    with meanwhile(partial(state.read_intent, bank.store, transfer.site, transfer.backup_id)) as reading:
+    with meanwhile(partial(state.read_intent, bank.store, transfer.site, transfer.backup_id)) as intent_future:
         bank.open()
     bank.require_own(transfer.site)
-    intent = reading.result()
+    intent = intent_future.result()
     if intent is None:
         raise SourceGone(
             f"session {transfer.backup_id} has no intent in the bank; make a new backup", reason="SessionBroken"
@@ -55,43 +55,50 @@ def run_backup(
     keys, store = bank.writing_keys(), bank.store
     session, volume_id = SessionRef(transfer.site, transfer.backup_id), transfer.source.id
     transport = open_transport(transfer.image, glance, key_manager)
-    done = existing_manifest(store, session, volume_id, keys)
-    if done is not None:
-        _already_done(transfer, transport, done, meter, keys)
+    manifest = existing_manifest(store, session, volume_id, keys)
+    if manifest is not None:
+        _already_done(transfer, transport, manifest, meter, keys)
         sweep_journal(store, session)
-        return done.description.content_hash
+        return manifest.description.content_hash
     geometry = geometry_for(geometry or Geometry(transfer.size_bytes), has_patches=bank.has_patches)
 
     def begin(
-        about: BackupDescription, read: tuple[str, str | None, str | None], geometry: Geometry, default: Limits | None
+        backup: BackupDescription,
+        source: tuple[str, str | None, str | None],
+        geometry: Geometry,
+        default: Limits | None,
     ) -> Attempt:
-        return Attempt(bank, about, read, transfer.attempt, intent, geometry, keys, meter, limits or default, uploads)
+        return Attempt(
+            bank, backup, source, transfer.attempt, intent, geometry, keys, meter, limits or default, uploads
+        )
 
-    done = transport.back_up(_description(transfer), geometry, keys, begin)
+    manifest = transport.back_up(_description(transfer), geometry, keys, begin)
     # Deleted only now: an attempt that finds the manifest needs no journal any more.
     sweep_journal(store, session)
-    return done.description.content_hash
+    return manifest.description.content_hash
 
 
 def _already_done(
-    transfer: BackupTransfer, transport: JobTransport, done: Manifest, meter: ProgressMeter, keys: BackupKeys | None
+    transfer: BackupTransfer, transport: JobTransport, manifest: Manifest, meter: ProgressMeter, keys: BackupKeys | None
 ) -> None:
-    if transfer.source.encryption is not None and done.escrow is None and transport.escrows_key:
+    """Raise DataCorrupt if the manifest of an earlier attempt does not fit this transfer, else report its sizes."""
+    if transfer.source.encryption is not None and manifest.escrow is None and transport.escrows_key:
         raise DataCorrupt(f"an earlier attempt at {transfer.backup_id} stored no key of the encrypted volume")
     key = layout.manifest(transfer.site, transfer.backup_id, transfer.source.id)
-    if problem := state.why_not_ours(key, keys, encrypted=done.hash_key is not None):
+    if problem := state.why_not_ours(key, keys, encrypted=manifest.hash_key is not None):
         raise DataCorrupt(problem, reason="ManifestNotEncrypted")
-    if done.geometry.size_bytes != transfer.size_bytes and not transport.is_rounded_size(done.geometry.size_bytes):
+    if manifest.geometry.size_bytes != transfer.size_bytes and not transport.is_rounded_size(
+        manifest.geometry.size_bytes
+    ):
         raise DataCorrupt(
-            f"an earlier attempt at {transfer.backup_id} stored {done.geometry.size_bytes} bytes, "
+            f"an earlier attempt at {transfer.backup_id} stored {manifest.geometry.size_bytes} bytes, "
             f"the volume has {transfer.size_bytes}"
         )
-    about = done.description
-    meter.add(done.geometry.size_bytes, about.stored_bytes, done.zero_bytes, about.reused_bytes)
+    description = manifest.description
+    meter.add(manifest.geometry.size_bytes, description.stored_bytes, manifest.zero_bytes, description.reused_bytes)
 
 
 def _description(transfer: BackupTransfer) -> BackupDescription:
-    """Return the description as far as it is known before the transfer."""
     volume = transfer.source
     return BackupDescription(
         backup_id=transfer.backup_id,

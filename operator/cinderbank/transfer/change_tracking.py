@@ -25,7 +25,7 @@ VERIFIED_WITHIN_BACKUPS = 30
 
 
 class ChangeTracker:
-    """Serves one attempt. `read` returns the chunk with a number, and is called from several threads."""
+    """Skips the unchanged chunks in one attempt. `read` returns a chunk by number, and must be thread-safe."""
 
     def __init__(
         self,
@@ -55,20 +55,24 @@ class ChangeTracker:
             self._attempt.stamps.add(stamp)
             old_stamp, entry = next(previous, (None, None))
             length, read = self._geometry.chunk_length(index), partial(self._read, index)
-            data = entry if stamp == old_stamp and entry and not entry.is_hole else None
+            unchanged = entry if stamp == old_stamp and entry and not entry.is_hole else None
             # Where the base has found data in a supposed hole, no stamp would ever show a change.
-            is_false_hole = stamp == HOLE and data is not None
+            is_false_hole = stamp == HOLE and unchanged is not None
             if self._reads_everything or is_false_hole or stamp not in (HOLE, old_stamp):
                 yield Unread(index, length, 0, None, read)
             elif (index - self._sequence) % VERIFIED_WITHIN_BACKUPS == 0:
-                yield Unread(index, length, 0, None, partial(self._verified, index, data.hash if data else None))
-            elif data is None:
+                yield Unread(
+                    index, length, 0, None, partial(self._verified, index, unchanged.hash if unchanged else None)
+                )
+            elif unchanged is None:
                 yield Holes(index, 1)
             else:
-                yield Unread(index, length, data.allocation, data.hash, partial(self._verified, index, data.hash))
+                yield Unread(
+                    index, length, unchanged.allocation, unchanged.hash, partial(self._verified, index, unchanged.hash)
+                )
 
     def _verified(self, index: int, expected: bytes | None) -> Buffer:
-        """Read a chunk that should have this hash, or only zeros."""
+        """Read a chunk. Raise DataCorrupt unless it has the hash `expected`, or is all zeros if that is None."""
         plain = self._read(index)
         if self._digest(plain) == expected if expected else not np.frombuffer(plain, np.uint8).max():
             return plain

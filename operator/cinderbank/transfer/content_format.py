@@ -29,16 +29,15 @@ def keep_first(extents: Iterable[Extent], first: bytearray) -> Iterator[Extent]:
 
 
 def content_format(first: bytes | bytearray) -> str | None:
-    """Return the name in oslo.utils of the image format that a volume which starts with these bytes seems to have; None
-    for none. Never raises."""
+    """Return the oslo.utils name of the image format that a volume's `first` bytes suggest, or None. Never raises."""
     # Imported here because a restore does not need it.
     from oslo_utils.imageutils import format_inspector
 
     padded = bytes(first).ljust(LOOKED_AT_BYTES, b"\0")
-    for name, inspector_of in format_inspector.ALL_FORMATS.items():
+    for name, inspector_class in format_inspector.ALL_FORMATS.items():
         if name in HARMLESS:
             continue
-        inspector = inspector_of()
+        inspector = inspector_class()
         # The header decides, even when the rest is invalid, as for qemu-img. Hostile bytes may make a third-party
         # parser raise anything.
         with suppress(Exception):

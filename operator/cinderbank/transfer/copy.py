@@ -1,14 +1,14 @@
 """Copies a backup into another bank and encrypts it with the keys of that bank.
 
-    pin at the source ─► session at the target ─► chunks ─► index, manifest ─► seal ─► unpin
+    pin at the source ─► session at the target ─► chunks ─► index, manifest ─► commit ─► unpin
                          (base: an earlier backup of the volume there)
 
-A copy is written like any backup (docs/bank-format.md, W1 to W7): an incomplete one is not a backup, no collection
-deletes it while it is written, and an interrupted attempt is resumed. It uses the same chunk size as the original, so
-its content hash is the same when both banks are not encrypted.
+A copy is written like any backup (docs/bank-format.md, W1 to W7): an incomplete one is not a backup, no garbage
+collection deletes it while it is written, and an interrupted attempt is resumed. It uses the same chunk size as the
+original, so its content hash is the same when both banks are not encrypted.
 
 The memory is that of a backup (`pipeline`): encoded chunks take the place of the blocks that wait for the image's hash.
-Its chunks in flight follow the distance of both banks.
+The number of chunks in flight depends on the latency of both banks.
 """
 
 from __future__ import annotations
@@ -48,13 +48,12 @@ def run_copy(
     limits: Limits | None = None,
     uploads: UploadSlots | None = None,
 ) -> Manifest:
-    """Write and commit the copy, and return its manifest. Idempotent: an existing copy is compared, and its chunks are
-    looked for.
+    """Write and commit the copy, and return its manifest. An existing copy is compared and checked for lost chunks.
 
-    The hash of every chunk is checked before it is stored, and only a complete copy is sealed. Raises InvalidSpec
-    (CopyToItself, CopySiteMismatch, CopyWouldBePlain), Forbidden (BankReadOnly), SourceGone (BackupNotFound;
-    SessionBroken when a session with this id has ended in the target), DataCorrupt when the original or an existing
-    copy is damaged, and what both banks raise.
+    Idempotent. The hash of every chunk is checked before it is stored, and only a complete copy is committed. Raises
+    InvalidSpec (CopyToItself, CopySiteMismatch, CopyWouldBePlain), Forbidden (BankReadOnly), SourceGone
+    (BackupNotFound; SessionBroken when a session with this id has ended in the target), DataCorrupt when the original
+    or an existing copy is damaged, and what both banks raise.
     """
     refuse_wrong_pair(transfer.site, source, target)
     with source.pinned(partial(source.pin, transfer.site, transfer.backup_id)) as reader_uid:
@@ -72,8 +71,6 @@ def run_copy(
 
 @dataclass(frozen=True)
 class _Copy:
-    """One attempt to copy a backup."""
-
     _transfer: CopyTransfer
     _source_bank_id: str
     _target: StoredBank
@@ -92,22 +89,21 @@ class _Copy:
         return SessionRef(self._transfer.site, self._transfer.copy_id)
 
     def make(self) -> Manifest:
-        done = self._sealed()
-        if done is not None:
-            self._told(done)
+        manifest = self._sealed()
+        if manifest is not None:
+            self._told(manifest)
             self._require_readable()
-            return done
+            return manifest
         try:
             return self._commit()
         except SourceGone as error:
             # Another process that writes the same copy may have been faster.
-            done = self._sealed() if error.reason == "SessionBroken" else None
-            if done is None:
+            manifest = self._sealed() if error.reason == "SessionBroken" else None
+            if manifest is None:
                 raise
-            return self._told(done)
+            return self._told(manifest)
 
     def _sealed(self) -> Manifest | None:
-        """Return the manifest of the copy if it is committed already."""
         site, copy_id = self._session.site, self._session.backup_id
         found = state.read_seal(self._target.store, site, copy_id, self._original.description.volume_id)
         if found is None or not found.is_ok or state.has_tomb(self._target.store, site, copy_id):
@@ -118,35 +114,38 @@ class _Copy:
         """Raise DataCorrupt if the committed copy is known not to be restorable."""
         found = self._target.find_chunks(*self._session)
         if found.problem or found.missing:
-            why = found.problem or f"{found.missing} of its chunks are missing"
+            problem = found.problem or f"{found.missing} of its chunks are missing"
             raise DataCorrupt(
                 f"the bank at {self._target.store.where()} has the copy {self._session.backup_id}, but it cannot be"
-                f" restored: {why}. It is not changed; `cinderbank bank copy --new-id` creates another copy",
+                f" restored: {problem}. It is not changed; `cinderbank bank copy --new-id` creates another copy",
                 reason=found.problem_reason,
             )
 
-    def _told(self, done: Manifest) -> Manifest:
-        self._compare(done)
-        about = done.description
+    def _told(self, manifest: Manifest) -> Manifest:
+        """Check that an existing copy matches the original, report its sizes as progress, and return its manifest."""
+        self._compare(manifest)
+        description = manifest.description
         self._meter.restart()
-        self._meter.add(about.size_bytes, about.stored_bytes, done.zero_bytes, about.reused_bytes)
-        return done
+        self._meter.add(description.size_bytes, description.stored_bytes, manifest.zero_bytes, description.reused_bytes)
+        return manifest
 
     def _commit(self) -> Manifest:
         site, copy_id = self._session.site, self._session.backup_id
         self._target.open_session(site, copy_id, self._original.description.volume_id)
-        # Immediately: a collection may end a session without a heartbeat for a day at any moment.
+        # Write one at once: garbage collection may end a resumed session whose last heartbeat is a day old.
         self._target.heartbeat(copy_id, site)
-        done = existing_manifest(self._target.store, self._session, self._original.description.volume_id, self._keys)
-        if done is None:
-            done = self._copied()
-            self._compare(done)
+        manifest = existing_manifest(
+            self._target.store, self._session, self._original.description.volume_id, self._keys
+        )
+        if manifest is None:
+            manifest = self._copied()
+            self._compare(manifest)
         else:
-            self._told(done)
+            self._told(manifest)
         # Deleted only now: an attempt that finds the manifest needs no journal any more.
         sweep_journal(self._target.store, self._session)
         self._target.seal(site, copy_id, self._original.description.volume_id)
-        return done
+        return manifest
 
     def _copied(self) -> Manifest:
         original, store = self._original, self._target.store
@@ -155,13 +154,13 @@ class _Copy:
             has_patches=self._target.has_patches,
             block_bytes=original.geometry.block_bytes,
         )
-        about = replace(original.description, backup_id=self._session.backup_id)
-        source = f"{self._source_bank_id} {original.description.backup_id}", "content", about.content_hash
-        number = fresh_attempt(store, self._session, about.volume_id)
+        description = replace(original.description, backup_id=self._session.backup_id)
+        source = f"{self._source_bank_id} {original.description.backup_id}", "content", description.content_hash
+        number = fresh_attempt(store, self._session, description.volume_id)
         intent = state.read_intent(store, *self._session)
         attempt = Attempt(
             self._target,
-            about,
+            description,
             source,
             number,
             intent,
@@ -173,7 +172,7 @@ class _Copy:
             self._reader,
         )
         attempt.store(self._pieces())
-        return attempt.finish(original.source_hash, original.escrow, about.transport, about.content_format)
+        return attempt.finish(original.source_hash, original.escrow, description.transport, description.content_format)
 
     def _pieces(self) -> Iterator[Unread | Holes]:
         # Without keys both banks use the same hashes; otherwise each bank has its own.
@@ -192,31 +191,28 @@ class _Copy:
         if holes:
             yield Holes(self._reader.geometry.chunk_count - holes, holes)
 
-    def _compare(self, done: Manifest) -> None:
-        """Raise DataCorrupt unless the backup in the other bank is a copy of this one."""
-        ours, theirs = self._original.description, done.description
-        if self._keys is not None and done.hash_key is None and not self._transfer.allow_plain:
+    def _compare(self, manifest: Manifest) -> None:
+        """Raise DataCorrupt unless `manifest`, from the target bank, describes a copy of the original."""
+        source, copy = self._original.description, manifest.description
+        if self._keys is not None and manifest.hash_key is None and not self._transfer.allow_plain:
             # Only the keys distinguish our copy from an object that anybody with write access to the bucket has added.
             raise DataCorrupt(
-                f"backup {theirs.backup_id} in the bank at {self._target.store.where()} is not encrypted, but that"
+                f"backup {copy.backup_id} in the bank at {self._target.store.where()} is not encrypted, but that"
                 " bank has an encryption key: it was not copied with that key, and is not changed; if you know that"
                 " it was copied before the bank got its key, allow it (plainCopy: Allowed; --allow-plain)",
                 reason="CopyDiffers",
             )
-        same = (ours.size_bytes, ours.snapshot_at, self._original.geometry.chunk_bytes) == (
-            theirs.size_bytes, theirs.snapshot_at, done.geometry.chunk_bytes,
+        same = (source.size_bytes, source.snapshot_at, self._original.geometry.chunk_bytes) == (
+            copy.size_bytes, copy.snapshot_at, manifest.geometry.chunk_bytes,
         )  # fmt: skip
-        if same and self._original.hash_key is None and done.hash_key is None:
-            same = ours.content_hash == theirs.content_hash
+        if same and self._original.hash_key is None and manifest.hash_key is None:
+            same = source.content_hash == copy.content_hash
         if not same:
             raise DataCorrupt(
-                f"backup {theirs.backup_id} in the bank at {self._target.store.where()} is not a copy of backup"
-                f" {ours.backup_id}: size, snapshot time or content differ; it is not changed",
+                f"backup {copy.backup_id} in the bank at {self._target.store.where()} is not a copy of backup"
+                f" {source.backup_id}: size, snapshot time or content differ; it is not changed",
                 reason="CopyDiffers",
             )
-
-
-# Protects a running copy in both banks: heartbeats, and a number for the attempt.
 
 
 def refuse_wrong_pair(site: str, source: StoredBank, target: StoredBank) -> None:
@@ -246,16 +242,16 @@ def refuse_other_site(site: str, target: StoredBank) -> None:
 
 def refuse_plain(original: Manifest, target: StoredBank, *, allow_plain: bool) -> None:
     """Raise unless this backup may be copied into `target`, which has no key. Does not open it."""
-    about, give_key = original.description, "give that bank an encryption key (in a URL: ?keyFiles=FILE)"
+    description, give_key = original.description, "give that bank an encryption key (in a URL: ?keyFiles=FILE)"
     if original.hash_key is not None and not allow_plain:
         raise InvalidSpec(
-            f"backup {about.backup_id} is encrypted, but the bank at {target.store.where()} is"
+            f"backup {description.backup_id} is encrypted, but the bank at {target.store.where()} is"
             f" not: {give_key}, or allow it (plainCopy: Allowed; --allow-plain)",
             reason="CopyWouldBePlain",
         )
-    if original.escrow or ENCRYPTION_TAG in about.tags:
+    if original.escrow or ENCRYPTION_TAG in description.tags:
         raise InvalidSpec(
-            f"backup {about.backup_id} contains the plaintext or the key of an encrypted volume, but the bank at"
+            f"backup {description.backup_id} contains the plaintext or the key of an encrypted volume, but the bank at"
             f" {target.store.where()} is not encrypted: {give_key}; there is no option that allows it",
             reason="CopyWouldBePlain",
         )
@@ -263,7 +259,7 @@ def refuse_plain(original: Manifest, target: StoredBank, *, allow_plain: bool) -
 
 @contextmanager
 def beating(source: StoredBank, target: StoredBank, transfer: CopyTransfer, reader_uid: str) -> Iterator[None]:
-    """Write heartbeats in both banks, so that no collection ends the session."""
+    """Write heartbeats in both banks, so that no garbage collection ends the session."""
 
     def write() -> None:
         target.heartbeat(transfer.copy_id, transfer.site)

@@ -23,21 +23,12 @@ from cinderbank.errors import DataCorrupt, Forbidden, SourceGone, Unavailable, U
 from cinderbank.facts import ImageFacts
 from cinderbank.ports.cloud import ImageData
 
-# Extents: the pieces of a volume that the image readers produce.
-
 
 class Extent(NamedTuple):
-    """A piece of a volume: `data` starts at byte `offset`.
-
-    Extents come in ascending order and never overlap. The gaps between them, before the first and after the last are
-    zeros that need not be transferred.
-    """
+    """A piece of a volume, from byte `offset`. Extents ascend and never overlap; all bytes outside them are zeros."""
 
     offset: int
     data: Buffer
-
-
-# Cuts extents of a volume into whole chunks and runs of holes.
 
 
 @dataclass(frozen=True, slots=True)
@@ -120,9 +111,6 @@ def raw_extents(blocks: Iterable[bytes], size_bytes: int) -> Iterator[Extent]:
         raise DataCorrupt(f"the image ended after {total} of {size_bytes} bytes")
 
 
-# Computes the hash that Glance states for an image. It covers the transferred bytes in their order: raw blocks, or a
-# VDI or qcow2 file.
-
 AnyBuffer = TypeVar("AnyBuffer", bytes, Buffer)
 
 WAITING_BYTES = 8 << 20
@@ -130,8 +118,8 @@ WAITING_BYTES = 8 << 20
 
 
 class ImageHash:
-    """Hashes the bytes of an image with the algorithm that Glance used. NOT thread-safe. Does nothing when Glance
-    states no hash, or one with an unknown algorithm."""
+    """Hashes the transferred bytes of an image (raw, VDI or qcow2) with the algorithm that Glance used. Does nothing if
+    Glance states no hash, or one with an unknown algorithm. Not thread-safe."""
 
     def __init__(self, image: ImageFacts) -> None:
         self._image = image
@@ -162,8 +150,6 @@ class ImageHash:
 
 
 class _Hash(Protocol):
-    """An ImageHash, or a hash of hashlib."""
-
     def update(self, block: Buffer, /) -> None: ...
 
 
@@ -198,7 +184,7 @@ class HashThread:
             yield block
 
     def update(self, block: Buffer) -> None:
-        """Hash `block` after the earlier ones; it MUST NOT be changed. Blocks while WAITING_BYTES are waiting."""
+        """Queue `block` for hashing; the caller must not change it afterwards. Blocks while the queue is full."""
         with self._changed:
             while self._waiting_bytes >= WAITING_BYTES:
                 self._changed.wait()
@@ -210,11 +196,11 @@ class HashThread:
             try:
                 if self._failure is None:
                     self._hashes.update(block)
-            # The error must reach the caller's thread, and that must not wait for room for ever.
+            # The error must reach the caller's thread, which must not wait forever for space in the queue.
             except BaseException as error:  # noqa: BLE001
                 self._failure = error
             length = len(block)
-            del block  # not kept while the next one is waited for
+            del block  # free it before waiting for the next one
             with self._changed:
                 self._waiting_bytes -= length
                 self._changed.notify_all()
@@ -242,7 +228,7 @@ _NO_UUID = bytes(16)
 def decode_vdi(blocks: Iterable[Buffer], image_bytes: int, size_bytes: int) -> Iterator[Extent]:
     """Yield the extents of a volume of `size_bytes`, from a VDI image of `image_bytes` whose bytes are `blocks`.
 
-    They are ascending and never overlap; the gaps are zeros. Data are slices of the blocks, which MUST NOT be changed
+    They are ascending and never overlap; the gaps are zeros. Data are slices of the blocks, which must not be changed
     while they are used. After the iteration the stream was read to its end, and its length was checked.
 
     Raises DataCorrupt (ImageSizeMismatch right after the header; ImageCorrupt), Unsupported (ImageUnsupported, also
@@ -250,42 +236,41 @@ def decode_vdi(blocks: Iterable[Buffer], image_bytes: int, size_bytes: int) -> I
     Memory: a few copies of the map, with 4 bytes for each MiB of the volume.
     """
     stream = _counted(blocks, image_bytes)
-    held = _read_until(stream, bytearray(), VDI_HEADER_BYTES)
-    map_offset, data_offset, block_count = _parse(held, image_bytes, size_bytes)
+    buffer = _read_until(stream, bytearray(), VDI_HEADER_BYTES)
+    map_offset, data_offset, block_count = _parse(buffer, image_bytes, size_bytes)
     map_end = map_offset + block_count * 4
-    held = _read_until(stream, held, map_end)
-    table = memoryview(held)[map_offset:map_end]
+    buffer = _read_until(stream, buffer, map_end)
+    table = memoryview(buffer)[map_offset:map_end]
     numbers, offsets = _read_map(table, data_offset, image_bytes)
     if not bool(np.all(offsets[1:] > offsets[:-1])):
         raise _unsupported("its data in a different order than the volume")
     mibs = zip(numbers.tolist(), offsets.tolist(), strict=True)
-    yield from _extents(chain((held,), stream), mibs, size_bytes)
+    yield from _extents(chain((buffer,), stream), mibs, size_bytes)
 
 
 def _counted(blocks: Iterable[Buffer], total_bytes: int) -> Iterator[Buffer]:
     """Yield the blocks that are not empty. Raises DataCorrupt when they have fewer or more bytes than `total_bytes`."""
-    come = 0
+    received = 0
     for block in blocks:
-        come += len(block)
-        if come > total_bytes:
+        received += len(block)
+        if received > total_bytes:
             raise _corrupt(f"it has more than the expected {total_bytes} bytes")
         if len(block):
             yield block
-    if come < total_bytes:
-        raise _corrupt(f"it ended after {come} of {total_bytes} bytes")
+    if received < total_bytes:
+        raise _corrupt(f"it ended after {received} of {total_bytes} bytes")
 
 
-def _read_until(blocks: Iterator[Buffer], held: bytearray, length: int) -> bytearray:
-    while len(held) < length and (block := next(blocks, None)) is not None:
-        held += block
-    return held
+def _read_until(blocks: Iterator[Buffer], buffer: bytearray, length: int) -> bytearray:
+    while len(buffer) < length and (block := next(blocks, None)) is not None:
+        buffer += block
+    return buffer
 
 
 def _extents(blocks: Iterable[Buffer], mibs: Iterator[tuple[int, int]], size_bytes: int) -> Iterator[Extent]:
-    """Yield the data of these MiBs. `mibs` has the number of each in the volume, and its offset in the image,
-    ascending."""
-    none = 0, sys.maxsize
-    number, start = next(mibs, none)
+    """Yield the extents in a VDI stream. `mibs` has each MiB's number in the volume and image offset, ascending."""
+    sentinel = 0, sys.maxsize
+    number, start = next(mibs, sentinel)
     position = 0
     for block in blocks:
         rest = memoryview(block)
@@ -299,13 +284,12 @@ def _extents(blocks: Iterable[Buffer], mibs: Iterator[tuple[int, int]], size_byt
             rest, position = rest[skipped + len(piece) :], position + skipped + len(piece)
             if position < start + VDI_BLOCK_BYTES:
                 break
-            number, start = next(mibs, none)
+            number, start = next(mibs, sentinel)
         position += len(rest)
 
 
 def _parse(head: Buffer, image_bytes: int, size_bytes: int) -> tuple[int, int, int]:
-    """Parse the header. Returns the offsets of map and data, and the number of blocks; all are checked against the
-    sizes of image and volume."""
+    """Return the map offset, data offset and block count, validated against the sizes of image and volume."""
     if len(head) < VDI_HEADER.size:
         raise _corrupt("its header is cut off")
     fields = VDI_HEADER.unpack_from(head)
@@ -340,15 +324,14 @@ Numbers = np.ndarray[tuple[int], np.dtype[np.int64]]
 
 
 def _read_map(table: Buffer, data_offset: int, image_bytes: int) -> tuple[Numbers, Numbers]:
-    """Return the numbers of the blocks that have data, ascending, and their offsets in the image, which are
-    distinct."""
+    """Return the ascending numbers of the blocks that have data, and their distinct offsets in the image."""
     entries = np.frombuffer(table, dtype="<u4").astype(np.int64)
     numbers = np.flatnonzero(entries < DISCARDED)
-    places = entries[numbers]
-    there = (image_bytes - data_offset) // VDI_BLOCK_BYTES
-    if len(places) and (places.max() >= there or len(np.unique(places)) != len(places)):
+    positions = entries[numbers]
+    stored_blocks = (image_bytes - data_offset) // VDI_BLOCK_BYTES
+    if len(positions) and (positions.max() >= stored_blocks or len(np.unique(positions)) != len(positions)):
         raise _corrupt("its map names a block twice, or one that does not exist")
-    return numbers, data_offset + places * VDI_BLOCK_BYTES
+    return numbers, data_offset + positions * VDI_BLOCK_BYTES
 
 
 def _corrupt(message: str) -> DataCorrupt:
@@ -360,8 +343,6 @@ def _unsupported(feature: str) -> Unsupported:
         f"vdi: the image has {feature}, which is not supported; use `transport: Raw`", reason="ImageUnsupported"
     )
 
-
-# Combines the above: reads an image from Glance as extents of the volume, and hashes it.
 
 TRANSPORTS = {"raw": "Raw", "vdi": "Vdi"}
 """The transport by the image's disk_format in Glance."""
@@ -378,7 +359,7 @@ class ImageSource:
         self._image = image
         self._size_bytes = size_bytes
         self.hash = ImageHash(image)
-        """To be compared after the `with` block of `extents`."""
+        """Call its `compare` after the `with` block of `extents`."""
         self._image_bytes = _checked_size(image, size_bytes)
         self.transport = TRANSPORTS[image.disk_format]
 
@@ -417,7 +398,6 @@ def _checked_size(image: ImageFacts, size_bytes: int) -> int:
 
 
 def _require_active(image: ImageFacts) -> None:
-    """Raise unless the image can be read."""
     if image.status in ("deleted", "pending_delete", "killed"):
         raise SourceGone(f"image {image.id} is {image.status}")
     if image.status == "deactivated":

@@ -23,8 +23,7 @@ from cinderbank.transfer.progress import ProgressMeter
 
 
 class RangeCollector:
-    """Collects ranges of a volume, in order: those that the bank has lost, or those that differ from the backup.
-    Memory: at most MAX_LOST_RANGES ranges."""
+    """Collects the ranges of a volume that are lost or differ from the backup. Keeps the first `MAX_LOST_RANGES`."""
 
     def __init__(self) -> None:
         self._position = 0
@@ -56,25 +55,23 @@ class RangeCollector:
         return LostRanges(self._count, self._lost_bytes, tuple(self._ranges))
 
 
-# The body of an upload request: an image that can be iterated several times.
-
 HELD_BYTES = 28 << 20
 MOST_FETCHED = 4
 
 
 def fetches_for(chunk_bytes: int) -> tuple[int, int]:
-    """Return how many chunks it takes to keep a store nearby busy, and how many are then in flight: those, and the ones
-    that wait to be sent."""
-    held = max(2, min(16, HELD_BYTES // chunk_bytes))
-    return min(MOST_FETCHED, max(1, held // 2 + held % 2)), held
+    """Return how many fetches keep a nearby store busy, and how many chunks are then being fetched or waiting."""
+    in_flight = max(2, min(16, HELD_BYTES // chunk_bytes))
+    return min(MOST_FETCHED, max(1, in_flight // 2 + in_flight % 2)), in_flight
 
 
 class ImageBody(ABC):
-    """An image of `__len__` bytes. Every `__iter__` starts at the first byte and checks every chunk again.
+    """The body of an image upload, of `__len__` bytes. Each iteration starts at the first byte and checks every chunk.
 
-    Memory in addition to an idle process, beside the store, with 4 MiB chunks, for any size of the volume: 7 chunks in
-    flight (28 MiB), the stored form of those that are being decoded (16), 8 MiB that wait to be hashed, a chunk of zeros
-    (4), and an index part, stored and plain (8): 64 MiB. Packs and distance add to the first two, up to `concurrency.ROOM_BYTES`.
+    Memory in addition to an idle process, with a nearby object store and 4 MiB chunks, for any size of the volume: 7
+    chunks in flight (28 MiB), the stored form of those that are being decoded (16), 8 MiB that wait to be hashed, a
+    chunk of zeros (4), and an index part, stored and plain (8): 64 MiB. Packs and a distant store add to the first two,
+    up to `concurrency.MAX_BUFFER_BYTES`.
 
     Holes cost no request. An error of a chunk ends the iteration, and so does an index that does not match the
     manifest, so the receiver never gets a complete image of a damaged backup. With `salvage`, damaged or missing data
@@ -109,25 +106,25 @@ class ImageBody(ABC):
         self.failure, self.sha512 = None, ""
         if self.salvaged is not None:
             self.salvaged = RangeCollector()
-        whole = hashlib.sha512()
+        digest = hashlib.sha512()
         try:
-            with self._reader.flight(self._held) as flight, HashThread(whole) as hasher:
-                yield from hasher.through(self._image(self._chunks(flight)))
-            self.sha512 = whole.hexdigest()
+            with self._reader.flight(self._held) as pool, HashThread(digest) as hasher:
+                yield from hasher.through(self._image(self._chunks(pool)))
+            self.sha512 = digest.hexdigest()
         except Exception as error:
             self.failure = error
             raise
 
-    def _chunks(self, flight: ChunkPool) -> Iterator[tuple[int, Buffer | None]]:
-        for index, (has_data, future) in enumerate(flight.ahead(self._reads())):
-            length, found = self._geometry.chunk_length(index), None if future is None else future.result()
-            self._meter.add(length, 0, length if found is None else 0)
+    def _chunks(self, pool: ChunkPool) -> Iterator[tuple[int, Buffer | None]]:
+        for index, (has_data, future) in enumerate(pool.ahead(self._reads())):
+            length, plain = self._geometry.chunk_length(index), None if future is None else future.result()
+            self._meter.add(length, 0, length if plain is None else 0)
             if self.salvaged is not None:
-                self.salvaged.add(length, has_data and found is None)
-            yield index, found
+                self.salvaged.add(length, has_data and plain is None)
+            yield index, plain
 
     def _reads(self) -> Iterator[tuple[bool, Callable[[], Buffer | None] | None]]:
-        """Yield for each chunk whether it may have had data, and what fetches that."""
+        """Yield for each chunk whether it may have had data, and the call that fetches it, if there is one."""
         for entry in self._reader.entries() if self.salvaged is None else self._reader.entries_left():
             if entry is None or entry.is_hole:
                 yield entry is None, None
@@ -175,8 +172,7 @@ _END_OF_EXTENSIONS = bytes(8)
 Maps = npt.NDArray[np.uint64]
 
 MOST_CHUNKS = 8 << 20
-"""Their allocation bitmaps take 64 MiB: 32 TiB in chunks of 4 MiB. The number of chunks comes from the manifest, and a
-forged one may claim billions."""
+"""Limits the allocation bitmaps to 64 MiB (32 TiB in chunks of 4 MiB). A forged manifest may state billions."""
 
 
 class Layout:
@@ -214,15 +210,15 @@ class Layout:
         self._place()
 
     def _count(self) -> npt.NDArray[np.int64]:
-        held = np.zeros(self._l1_entries, np.int64)
+        totals = np.zeros(self._l1_entries, np.int64)
         for first in range(0, len(self._maps), _PIECE_CHUNKS):
             clusters = self._allocated(first, first + _PIECE_CHUNKS)
             offset = first * self._chunk_clusters
             tables = (offset + np.flatnonzero(clusters)) // self._entries
             low = offset // self._entries
             counts = np.bincount(tables - low)
-            held[low : low + len(counts)] += counts
-        return held
+            totals[low : low + len(counts)] += counts
+        return totals
 
     def _place(self) -> None:
         cluster = self.cluster_bytes
@@ -251,12 +247,11 @@ class Layout:
             clusters = bits.reshape(len(maps) * count, -1).max(axis=1)
         else:
             clusters = np.repeat(bits.reshape(-1), count // ALLOCATION_BITS)
-        there: npt.NDArray[np.bool_] = clusters[: self._cluster_count - first * count] != 0
-        return there
+        allocated: npt.NDArray[np.bool_] = clusters[: self._cluster_count - first * count] != 0
+        return allocated
 
     def runs(self, index: int) -> Sequence[tuple[int, int]]:
-        """Return the ranges of a chunk that are sent, ascending: first byte, and the one after the last. In a short
-        last chunk they end at its length."""
+        """Return the ascending byte ranges (start, exclusive end) to send of a chunk, clipped to its length."""
         clusters = self._allocated(index, index + 1)
         edges = np.flatnonzero(np.diff(np.pad(clusters, 1).astype(np.int8))) * self.cluster_bytes
         length = self._geometry.chunk_length(index)
@@ -293,10 +288,10 @@ class Layout:
             yield full[: rest * REFCOUNT_BYTES].ljust(cluster, b"\0")
 
     def _l1(self) -> bytes:
-        there = self._held != 0
-        order = np.cumsum(there) - 1
+        allocated = self._held != 0
+        order = np.cumsum(allocated) - 1
         offsets = self._l2_offset + order * self.cluster_bytes
-        entries = np.where(there, offsets.astype(np.uint64) | np.uint64(_COPIED), np.uint64(0))
+        entries = np.where(allocated, offsets.astype(np.uint64) | np.uint64(_COPIED), np.uint64(0))
         body = entries.astype(">u8").tobytes()
         return body.ljust(self._l1_clusters * self.cluster_bytes, b"\0")
 
@@ -304,10 +299,10 @@ class Layout:
         host = self._data_offset
         chunks = self._entries // self._chunk_clusters
         for number in np.flatnonzero(self._held).tolist():
-            there = self._allocated(number * chunks, (number + 1) * chunks)
-            offsets = host + (np.cumsum(there) - 1) * self.cluster_bytes
+            allocated = self._allocated(number * chunks, (number + 1) * chunks)
+            offsets = host + (np.cumsum(allocated) - 1) * self.cluster_bytes
             host += int(self._held[number]) * self.cluster_bytes
-            entries = np.where(there, offsets.astype(np.uint64) | np.uint64(_COPIED), np.uint64(0))
+            entries = np.where(allocated, offsets.astype(np.uint64) | np.uint64(_COPIED), np.uint64(0))
             yield entries.astype(">u8").tobytes().ljust(self.cluster_bytes, b"\0")
 
 

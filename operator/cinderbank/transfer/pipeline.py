@@ -53,19 +53,20 @@ log = logging.getLogger(__name__)
 # The pipeline: one thread reads, as many threads as there are cores compute, and the others upload.
 #
 #     extents ─► cut into chunks (the caller's thread) ─► ChunkPool ─► a thread for each chunk:
-#                                                     compute slot: zero? BLAKE3, known? patch? zstd, AES
-#                                                     the store's line: PUT
+#                                                     compute slot: zero? BLAKE3, stored? patch? zstd, AES
+#                                                     request limiter: PUT
 #                                                     BackupWriter: index parts, in any order
 #
 # A hole costs only an index entry. A chunk is not copied: it is a view of the block that was read, and when it cannot
 # be compressed, that view is sent after a header of its own.
 #
-# Memory in addition to an idle process, beside the store, with 4 MiB chunks, for any volume and any number of cores:
-# `Limits.in_flight` chunks (24 MiB), one that is being read or assembled (4), a copy for each that is compressed or
-# encrypted (`Limits.computing`, 8), 8 MiB that wait for the image's hash, the index parts that miss an entry or are
-# being stored (12), and what malloc keeps between them (8): 64 MiB. With an idle process of 86 MiB this is less than
-# 160. Larger chunks are fewer, but 16 MiB chunks take 100. `known` adds its own memory; a VDI image takes a few times 4
-# bytes for each MiB of the volume. At a distance more chunks are in flight, up to `concurrency.ROOM_BYTES` with their copies.
+# Memory in addition to an idle process, with a nearby object store and 4 MiB chunks, for any volume and any number of
+# cores: `in_flight` chunks (24 MiB), one that is being read or assembled (4), a copy for each that is compressed or
+# encrypted (`computing`, 8), 8 MiB that wait for the image's hash, the index parts that miss an entry or are being
+# stored (12), and fragmentation in malloc (8): 64 MiB. With an idle process of 86 MiB this is less than 160. Larger
+# chunks are fewer, but 16 MiB chunks take 100. Finding stored chunks adds its own memory; a VDI image takes a few times
+# 4 bytes for each MiB of the volume. With a distant store more chunks are in flight, up to
+# `concurrency.MAX_BUFFER_BYTES` with their copies.
 #
 # The number of chunks in flight is the only back-pressure: a slow bank stops the reader, and the reader stops Glance.
 
@@ -77,7 +78,7 @@ Known = Callable[[int], Sequence[StoredChunk]]
 holes, by one thread."""
 
 MOST = 16
-"""So many of the smallest chunks are in flight beside the store."""
+"""Upper limit with a nearby object store. Memory limits large chunks to fewer."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,12 +94,10 @@ class Unread:
 
 
 class Limits(NamedTuple):
-    """Limits of one transfer."""
-
     computing: int
     """The number of chunks that are hashed and compressed at once."""
     in_flight: int
-    """The number of chunks that were read and are not stored yet. At a distance there are more (`bank.store.concurrency`)."""
+    """The number of chunks that are read but not yet stored. A distant store gets more (`bank.store.concurrency`)."""
     journal_entries: int = JOURNAL_ENTRIES
     """The number of stored chunks after which the journal is written."""
 
@@ -121,11 +120,11 @@ class Pipeline:
     _uploads: UploadSlots | None
     _known: Known = lambda index: ()
     _source: BackupReader | None = None
-    """What the pieces are read from, in a copy."""
+    """The reader of the original backup, if this is a copy."""
 
     def __post_init__(self) -> None:
         self._geometry = self._writer.geometry
-        # Each of these is a slot to compute: their zstd contexts take memory and serve one thread.
+        # Each envelope is a compute slot: its zstd contexts take memory, and serve one thread at a time.
         self._envelopes: SimpleQueue[Envelope] = SimpleQueue()
         self._lock = threading.Lock()
         self._failure: BaseException | None = None
@@ -136,13 +135,13 @@ class Pipeline:
         """The number of bytes of the volume whose chunks another session has stored."""
 
     def run(self, pieces: Iterable[Chunk | Unread | Holes]) -> None:
-        """Store all pieces; each chunk of the volume MUST come once, in order. Returns when every chunk and index part
+        """Store all pieces; each chunk of the volume must come once, in order. Returns when every chunk and index part
         is stored. The first failure of any thread ends all threads, and is raised."""
         for _ in range(self._limits.computing):
             self._envelopes.put(Envelope(self._writer.keys))
-        with self._flight() as flight:
+        with self._flight() as pool:
             try:
-                self._read(pieces, flight)
+                self._read(pieces, pool)
             except BaseException as error:
                 self._fail(error)
                 raise
@@ -150,42 +149,42 @@ class Pipeline:
             raise self._failure
 
     def _flight(self) -> ChunkPool:
-        chunk_bytes, lines, source = self._geometry.chunk_bytes, lines_of(self._writer.store), self._source
-        # A compressed and an encrypted copy of what is computed, and the open packs of two groups.
+        chunk_bytes, limiters, source = self._geometry.chunk_bytes, lines_of(self._writer.store), self._source
+        # Reserve a compressed and an encrypted copy for each compute slot, and the open packs of two groups.
         reserved_bytes = 2 * self._limits.computing * chunk_bytes
         reserved_bytes += 2 * pack_bytes(chunk_bytes) if self._geometry.block_bytes else 0
         if source is None:
             return ChunkPool(
-                lines, chunk_bytes, self._limits.in_flight, concurrency.most_chunks(chunk_bytes, reserved_bytes)
+                limiters, chunk_bytes, self._limits.in_flight, concurrency.most_chunks(chunk_bytes, reserved_bytes)
             )
         return ChunkPool(
-            [*lines, *source.lines], chunk_bytes, self._limits.in_flight, source.most_chunks(reserved_bytes)
+            [*limiters, *source.lines], chunk_bytes, self._limits.in_flight, source.most_chunks(reserved_bytes)
         )
 
     def _fail(self, error: BaseException) -> None:
         with self._lock:
             self._failure = self._failure or error
 
-    def _read(self, pieces: Iterable[Chunk | Unread | Holes], flight: ChunkPool) -> None:
+    def _read(self, pieces: Iterable[Chunk | Unread | Holes], pool: ChunkPool) -> None:
         group: PackWriter | None = None
         for piece in pieces:
             if isinstance(piece, Holes):
                 self._holes(piece)
                 continue
-            known = self._known(piece.index)
+            stored = self._known(piece.index)
             group = self._group_of(piece.index, group)
-            if self._named_unread(piece, known, group):
+            if self._named_unread(piece, stored, group):
                 continue
             if group:
                 group.enter()
-            flight.submit(self._work, [piece], known, group)
+            pool.submit(self._work, [piece], stored, group)
             if self._failure is not None:
                 return
         if group:
             group.leave()
 
     def _group_of(self, index: int, last: PackWriter | None) -> PackWriter | None:
-        """Return the group of this chunk; None in a backup without patches."""
+        """Return the pack writer of this chunk's group, and leave `last` if it is another. None without patches."""
         number = index // GROUP_CHUNKS
         if not self._geometry.block_bytes or (last and last.number == number):
             return last
@@ -193,12 +192,12 @@ class Pipeline:
             last.leave()
         return PackWriter(number, self._writer, self._put, lambda stored: self._count(0, stored=stored))
 
-    def _named_unread(self, piece: Chunk | Unread, known: Sequence[StoredChunk], group: PackWriter | None) -> bool:
-        """Return True when a chunk need not even be read: hash and bitmap match a stored one."""
+    def _named_unread(self, piece: Chunk | Unread, stored: Sequence[StoredChunk], group: PackWriter | None) -> bool:
+        """Add a stored chunk with the same hash to the index. Return False if there is none."""
         if isinstance(piece, Chunk) or piece.hash is None:
             return False
         wanted = piece.hash, piece.allocation
-        same = [each for each in known if (each.entry.hash, each.entry.allocation) == wanted]
+        same = [each for each in stored if (each.entry.hash, each.entry.allocation) == wanted]
         return self._reused(same, piece.allocation, piece.length, group, None)
 
     def _holes(self, holes: Holes) -> None:
@@ -207,13 +206,13 @@ class Pipeline:
         end = min((holes.first + holes.count) * step, self._geometry.size_bytes)
         self._count(end - holes.first * step, zero=end - holes.first * step)
 
-    def _work(self, handed: list[Chunk | Unread], known: Sequence[StoredChunk], group: PackWriter | None) -> None:
-        """Takes the piece out of `handed`, so that its plain bytes are freed before their encoded form is sent."""
+    def _work(self, holder: list[Chunk | Unread], stored: Sequence[StoredChunk], group: PackWriter | None) -> None:
+        """Read, encode and store the one chunk in `holder`. Popping it frees its plain bytes before the upload."""
         try:
             if self._failure is None:
-                piece = handed.pop()
+                piece = holder.pop()
                 chunk = piece if isinstance(piece, Chunk) else Chunk(piece.index, piece.read())
-                store = self._prepared(chunk, known, group)
+                store = self._prepared(chunk, stored, group)
                 del piece, chunk
                 if store is not None:
                     store()
@@ -236,9 +235,9 @@ class Pipeline:
             self._envelopes.put(envelope)
 
     def _prepared(
-        self, chunk: Chunk, known: Sequence[StoredChunk], group: PackWriter | None
+        self, chunk: Chunk, stored: Sequence[StoredChunk], group: PackWriter | None
     ) -> Callable[[], None] | None:
-        """Return what stores the encoded chunk or its patch; None when it is all zeros, or stored already."""
+        """Return a call that stores the encoded chunk or its patch; None after indexing a hole or reused chunk."""
         with self._computing() as envelope:
             padded, length = self._padded(chunk.plain), len(chunk.plain)
             allocation = allocation_map(padded)
@@ -246,19 +245,19 @@ class Pipeline:
                 self._holes(Holes(chunk.index, 1))
                 return None
             digest = envelope.digest(chunk.plain)
-            if self._reused([each for each in known if each.entry.hash == digest], allocation, length, group, padded):
+            if self._reused([each for each in stored if each.entry.hash == digest], allocation, length, group, padded):
                 return None
-            base = next((each for each in known if each.hashes), None)
+            base = next((each for each in stored if each.hashes), None)
             if group is None or base is None:
                 return self._in_full(envelope, chunk, allocation, digest, group)
-        old = group.old_row(base)  # a request, which must not keep others from computing
+        old = group.old_row(base)  # sends a request, so it must not hold a compute slot
         base = replace(base, packs=base.packs[: len(base.packs) - base.merges])
         with self._computing() as envelope:
-            made = old and patch_for(envelope, chunk.index, digest, padded, old, base.objects)
-            if not made or not self._writer.makes_room(base):
+            patch = old and patch_for(envelope, chunk.index, digest, padded, old, base.objects)
+            if not patch or not self._writer.makes_room(base):
                 return self._in_full(envelope, chunk, allocation, digest, group)
-        noted = [each for each in known if each.session == self._writer.session and each.packs]
-        return partial(self._add_patch, group, Patched(*made, base, allocation), noted, length)
+        journaled = [each for each in stored if each.session == self._writer.session and each.packs]
+        return partial(self._add_patch, group, Patched(*patch, base, allocation), journaled, length)
 
     def _in_full(
         self, envelope: Envelope, chunk: Chunk, allocation: int, digest: bytes, group: PackWriter | None
@@ -280,8 +279,8 @@ class Pipeline:
                 self._writer.add(stored)
             self._count(length, stored=encoded.stored_bytes)
 
-    def _add_patch(self, group: PackWriter, patched: Patched, noted: Sequence[StoredChunk], length: int) -> None:
-        group.add_patch(patched, noted)
+    def _add_patch(self, group: PackWriter, patched: Patched, journaled: Sequence[StoredChunk], length: int) -> None:
+        group.add_patch(patched, journaled)
         self._count(length, reused=max(0, length - patched.patch.plain_bytes))
 
     def _put(self, number: int, body: Body) -> StoredObject:
@@ -321,11 +320,11 @@ class Pipeline:
 
 
 REFUSALS_SECONDS = 0.5
-"""For `UploadSlots`, refusals within this time count once."""
+"""For `UploadSlots`, SlowDown responses within this time count once."""
 
 
 class UploadSlots(RequestLimiter):
-    """A line for the uploads alone, for a caller whose store has none. Connect `slow_down` to that store."""
+    """A request limiter for uploads only, for a store that has none. Connect `slow_down` to that store."""
 
     def __init__(self, most: int = MOST, clock: Callable[[], float] = time.monotonic) -> None:
         super().__init__(most, clock=clock)
@@ -377,11 +376,11 @@ class Attempt:
         self._intent = intent
         ref = AttemptRef(*session, number)
         locks = AttemptLocks(store, bank.lock, ref, about.volume_id, bank.now, keys) if bank.lock else None
-        writing, lending = (locks.writing, locks.lending) if locks else (store, store)
+        writing, reuse_store = (locks.writing, locks.lending) if locks else (store, store)
         self._writer = BackupWriter(writing, session, about.volume_id, number, geometry, keys, journal.note, locks)
-        self._earlier = Resumption(lending, session, number, source, geometry, keys)
+        self._earlier = Resumption(reuse_store, session, number, source, geometry, keys)
         bases = () if intent is None else intent.bases
-        opened = (open_base(lending, each, about.volume_id, geometry, keys) for each in bases)
+        opened = (open_base(reuse_store, each, about.volume_id, geometry, keys) for each in bases)
         self.base = next(filter(None, opened), None)
         if locks and self.base:
             locks.borrow_from(self.base.manifest)
@@ -389,21 +388,21 @@ class Attempt:
             log.warning("no chunk of backup %s can be reused: everything is stored again", bases[0].backup_id)
         self._lent: Iterator[StoredChunk | None] = iter(()) if self.base is None else self.base.lent()
         self._following = 0
-        """The number of the next chunk that `_lent` yields."""
+        """The number of the next chunk that `_base_chunks` yields."""
         self._pipeline = Pipeline(self._writer, meter.add, limits, uploads, self._known, original)
         self._store, self.meter = store, meter
         self.stamps = StampWriter(store, SealKey(*session, about.volume_id), number, geometry, keys)
 
     def stamps_of_base(self) -> Iterator[tuple[bytes, Entry]]:
-        """As `stamped_entries`; nothing without a base."""
+        """Yield the stamp and the index entry of each chunk of the base, if there is a base."""
         return iter(()) if self.base is None else stamped_entries(self._store, self.base.reader)
 
     def _known(self, index: int) -> Sequence[StoredChunk]:
         """Return the stored chunks for one number: first those of our own session, then that of the base."""
-        known = self._earlier.usable_at(index)
-        lent = next(islice(self._lent, index - self._following, None), None)
+        stored = self._earlier.usable_at(index)
+        base_chunk = next(islice(self._lent, index - self._following, None), None)
         self._following = index + 1
-        return known if lent is None else [*known, lent]
+        return stored if base_chunk is None else [*stored, base_chunk]
 
     def store(self, pieces: Iterable[Chunk | Unread | Holes]) -> None:
         """Store all chunks, as `Pipeline.run`."""
@@ -426,7 +425,7 @@ class Attempt:
         stamps: StampsRef | None = None,
     ) -> Manifest:
         """Write the manifest, as `BackupWriter.finish`."""
-        about = replace(
+        description = replace(
             self._about,
             stored_bytes=self._pipeline.stored_bytes,
             reused_bytes=self._pipeline.reused_bytes,
@@ -436,5 +435,5 @@ class Attempt:
         )
         intent_id = None if self._intent is None else self._intent.intent_id
         return self._writer.finish(
-            about, self._bank_id, self._pipeline.zero_bytes, source_hash, escrow, intent_id, stamps
+            description, self._bank_id, self._pipeline.zero_bytes, source_hash, escrow, intent_id, stamps
         )

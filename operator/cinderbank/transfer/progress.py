@@ -1,4 +1,4 @@
-"""Reports the progress of a transfer, and the time that is left once that can be estimated."""
+"""Reports the progress of a transfer, and the remaining time once it can be estimated."""
 
 from __future__ import annotations
 
@@ -14,13 +14,13 @@ PROGRESS_INTERVAL_SECONDS = 0.5
 RATE_WINDOW_SECONDS = 15.0
 
 LEAST_SPAN_SECONDS = 6.0
-"""An estimate is made from the later half of the time since the first byte, which must be at least this long. So it forgets
-a slow start, and the chunks that a resumed attempt has only compared."""
+"""The minimum span for an estimate. The span is the later half of the time since the first byte, which leaves out a
+slow start and the chunks that a resumed attempt has only compared."""
 PARTS, STEADY_FACTOR = 3, 2.0
-"""There is none unless each part of that span was within this factor of its mean rate. A run of holes or of unchanged
-chunks, or a stall, says nothing about the rest."""
+"""An estimate requires that the rate in each part of the span is within this factor of the mean. A run of holes or of
+unchanged chunks, or a stall, does not predict the rest."""
 EARLY_SECONDS, EARLY_SHARE = 60.0, 0.1
-"""Nor is there one within this time, unless this share is done: the beginning of a volume often has most of its data."""
+"""An estimate requires this much time or this share done, as the start of a volume often has most of its data."""
 MOST_SAMPLES = 256
 
 Sample = tuple[float, int]
@@ -28,7 +28,7 @@ Sample = tuple[float, int]
 
 
 def eta_seconds(samples: Sequence[Sample], bytes_total: int) -> float | None:
-    """The seconds that are left after the last sample; None unless they mean something. The first is of the first byte."""
+    """Estimate the remaining seconds, or return None if that is unreliable. `samples` starts at the first byte."""
     (began, _), (now, processed) = samples[0], samples[-1]
     if processed >= bytes_total:
         return 0.0
@@ -42,7 +42,7 @@ def eta_seconds(samples: Sequence[Sample], bytes_total: int) -> float | None:
 
 
 def _before(samples: Sequence[Sample], moment: float) -> Sample:
-    """The last sample that is not later than `moment`, or else the first one."""
+    """Return the last sample that is not later than `moment`, or else the first one."""
     return samples[max(bisect_right(samples, moment, key=lambda each: each[0]) - 1, 0)]
 
 
@@ -51,10 +51,7 @@ def _rate(earlier: Sample, later: Sample) -> float:
 
 
 class ProgressMeter:
-    """Counts bytes from many threads, and calls `emit` with the progress now and then. Thread-safe.
-
-    The time before the first byte counts for neither the rate nor the estimate.
-    """
+    """Counts bytes and periodically calls `emit`. Thread-safe. Rate and estimate start at the first byte."""
 
     def __init__(
         self, bytes_total: int, emit: Callable[[TransferProgress], None], clock: Callable[[], float] = time.monotonic
@@ -94,7 +91,7 @@ class ProgressMeter:
             self._samples.clear()
 
     def _keep(self, sample: Sample) -> None:
-        """Older samples are thinned out to even distances, so that their number does not grow with the time."""
+        """Append a sample, and thin out older ones to even intervals so that their number stays bounded."""
         samples = self._samples
         samples.append(sample)
         if len(samples) > MOST_SAMPLES:

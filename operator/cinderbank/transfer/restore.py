@@ -25,7 +25,7 @@ class Restored:
     """The result of a restore or of a comparison."""
 
     content_hash: str
-    """Of the whole content as it was backed up."""
+    """The hash of the entire content as it was backed up."""
     lost: LostRanges | None = None
     """What was lost and replaced by zeros, or differs from the backup."""
 
@@ -57,17 +57,16 @@ def run_restore(
 
 @contextmanager
 def opened_backup(bank: StoredBank, site: str, backup_id: BackupId) -> Iterator[BackupReader]:
-    """Open the bank and one of its backups, as `BackupReader.open` within `deleted_meanwhile`."""
-    with meanwhile(partial(state.committed, bank.store, site, backup_id)) as sealed:
+    """Open the bank and yield a reader for one of its backups. The block runs within `detect_deletion`."""
+    with meanwhile(partial(state.committed, bank.store, site, backup_id)) as committed:
         bank.open()
     with deleted_meanwhile(bank, site, backup_id):
-        yield BackupReader.of_seal(bank.store, site, backup_id, sealed.result(), bank.keys)
+        yield BackupReader.of_seal(bank.store, site, backup_id, committed.result(), bank.keys)
 
 
 @contextmanager
 def deleted_meanwhile(bank: StoredBank, site: str, backup_id: BackupId) -> Iterator[None]:
-    """Replace DataCorrupt by SourceGone when the backup was deleted in the meantime: missing chunks are not damage
-    then."""
+    """Replace DataCorrupt by SourceGone if the backup was deleted meanwhile, because that explains missing chunks."""
     try:
         yield
     except DataCorrupt as error:

@@ -17,7 +17,7 @@ from cinderbank.transfer.transport.update import DiskUpdate
 
 
 def run_update(transfer: UpdateTransfer, bank: StoredBank, meter: ProgressMeter) -> TransferSucceeded:
-    """Raises as `run_restore`."""
+    """Update a standby volume to a backup, writing only what differs. Raises what `run_restore` raises."""
     target = transfer.target
     with opened_backup(bank, transfer.site, transfer.backup_id) as reader:
         if (size_bytes := reader.geometry.size_bytes) > target.size_bytes:
@@ -29,7 +29,7 @@ def run_update(transfer: UpdateTransfer, bank: StoredBank, meter: ProgressMeter)
 
 def _base(transfer: UpdateTransfer, bank: StoredBank) -> BackupReader | None:
     if transfer.base_id is not None:
-        with suppress(Permanent):  # it only saves work
+        with suppress(Permanent):  # the base only saves work, so the update can do without it
             base = BackupReader.open(bank.store, transfer.site, transfer.base_id, bank.keys)
             return base if base.manifest.description.content_hash == transfer.base_hash else None
     return None

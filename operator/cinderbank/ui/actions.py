@@ -1,4 +1,4 @@
-"""What the web UI can ask for: lists, a restore, and the changes of `mutations.py`. Nothing else reaches the API server."""
+"""The routes of the web UI: lists, restores, and the changes in `mutations.py`. Nothing else reaches the API server."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ class View(ApiModel):
     """Namespace and id of the only volume to show."""
     nights: Annotated[int, Field(ge=1, le=100)] = 14
     noon: Annotated[int, Field(ge=0, le=1 << 40)] | None = None
-    """When the present night began where the user is. By default at noon UTC."""
+    """The user's last noon (default: UTC), when the last day of the history began. `nights` counts those days."""
 
 
 class Backup(Source):
@@ -70,10 +70,10 @@ class Form(ApiModel):
         request = RestoreRequest(
             name=self.name or None, type=self.volume_type or None, zone=self.zone or None, to_claim=self.claim or None
         )
-        which: Raw = {"backupID": backup.backup_id, "site": backup.site}
+        selection: Raw = {"backupID": backup.backup_id, "site": backup.site}
         if self.newest_of:
-            which = {"selector": {"volumeID": self.newest_of, "site": backup.site}}
-        source = {"bank": {"bankRef": {"name": backup.bank}, **which}}
+            selection = {"selector": {"volumeID": self.newest_of, "site": backup.site}}
+        source = {"bank": {"bankRef": {"name": backup.bank}, **selection}}
         request.standby = "never" if self.keep_standby else None
         return restore_spec(request, source, credentials_named(self.credentials)) | {"salvage": self.salvage}
 
@@ -96,8 +96,8 @@ class Actions:
         self._lock = threading.Lock()
         self._computed: tuple[object, Lists] | None = None
         self._restores = Plans()
-        deeds = Mutations(cluster, self._lists)
-        self.offer, self.propose, self.confirm = deeds.offer, deeds.propose, deeds.confirm
+        mutations = Mutations(cluster, self._lists)
+        self.offer, self.propose, self.confirm = mutations.offer, mutations.propose, mutations.confirm
 
     def view(self, request: object) -> Raw:
         view = View.read(request, "request")
@@ -113,20 +113,19 @@ class Actions:
         return {**state, "counts": lists.counts, "notes": lists.notes, "lists": pages, "oldestCatalog": oldest}
 
     def _banks(self, namespace: str | None) -> list[Row]:
-        """Those with the oldest catalogs come first."""
         rows = (row for row in self._lists().rows["banks"] if namespace in (None, row["namespace"]))
         return sorted(rows, key=lambda row: row["syncedAt"])
 
     def refresh(self, request: object) -> Raw:
-        """Asks the operator to sync the oldest catalogs, and does not wait. The lists follow by themselves."""
-        asked = Refresh.read(request, "request")
-        since = time.time() - asked.older_than_seconds if asked.older_than_seconds else math.inf
-        due = [row for row in self._banks(asked.namespace) if row["canSync"] and row["syncedAt"] < since]
+        """Request a sync of the oldest catalogs, without waiting. The watches then update the lists."""
+        options = Refresh.read(request, "request")
+        since = time.time() - options.older_than_seconds if options.older_than_seconds else math.inf
+        due = [row for row in self._banks(options.namespace) if row["canSync"] and row["syncedAt"] < since]
         requested, refused = 0, ""
         for row in due[:MOST_SYNCS]:
             cluster = replace(self._cluster, namespace=row["namespace"])
-            if lacking := refusal(cluster, [("patch", BACKUP_BANK)]):
-                refused = lacking
+            if denial := refusal(cluster, [("patch", BACKUP_BANK)]):
+                refused = denial
             elif bank := cluster.get(BACKUP_BANK, row["name"]):
                 request_sync(cluster, bank)
                 requested += 1
@@ -141,14 +140,14 @@ class Actions:
             return self._computed[1]
 
     def prepare(self, request: object) -> Raw:
-        """Says whether the user may restore this backup, and suggests the credentials of the cloud."""
+        """Return whether the user may restore this backup, and the suggested cloud credentials."""
         backup = Backup.read(request, "request")
         cluster = replace(self._cluster, namespace=backup.namespace)
         is_allowed = not refusal(cluster, [("create", VOLUME_RESTORE)])
         return {"allowed": is_allowed, "credentials": suggested_credentials(cluster, backup.bank, backup.name)}
 
     def plan(self, request: object) -> Raw:
-        """Waits for the operator's plan. If the restore is possible, the answer has its name for `start`."""
+        """Plan a restore with a dry run of the operator. If it is possible, the response has its name for `start`."""
         form = Form.read(request, "request")
         cluster = replace(self._cluster, namespace=form.backup.namespace)
         outdated = _sync_catalog(cluster, form.backup.bank) if form.newest_of else []
@@ -159,19 +158,19 @@ class Actions:
         planned = planned.noting(self._lists().warnings.get((backup.namespace, backup.bank, backup.site, chosen), ()))
         body = with_name(planned.body)
         name = body["metadata"]["name"]
-        named = replace(from_dry_runs([planned]), objects={planned.label: body})
-        self._restores.keep(lambda: {"restore": next(start_plan(cluster, named))["metadata"]["name"]}, name)
+        restore_plan = replace(from_dry_runs([planned]), objects={planned.label: body})
+        self._restores.keep(lambda: {"restore": next(start_plan(cluster, restore_plan))["metadata"]["name"]}, name)
         if chosen != backup.backup_id:
             outdated.append("The list showed another backup. This is the newest usable one that the bank has now.")
         return {"restore": name, "plan": planned.row, "warnings": [*planned.warnings, *outdated]}
 
     def start(self, request: object) -> Raw:
-        """Creates the restore of a plan. Its name is fixed, so a second click creates no second volume."""
+        """Create the restore of a plan. Its name is fixed, so a second click creates no second volume."""
         return self._restores.start(Start.read(request, "request").restore)
 
 
 def _sync_catalog(cluster: Cluster, name: str) -> list[str]:
-    """Only the catalog tells that another volume has replaced the chosen one. Returns warnings."""
+    """Sync a bank's catalog and return warnings. Only the catalog shows that the chosen volume has been replaced."""
     with suppress(Forbidden):
         if bank := cluster.get(BACKUP_BANK, name):
             return [each.message for each in synced(cluster, bank).warnings]

@@ -1,6 +1,6 @@
-"""Decides what is proven of each backup, and of each night of a volume. Pure functions.
+"""Decides what is verified of each backup, and of each day in a volume's history. Pure functions.
 
-A mark is "good", "partly" or "bad", and empty if nothing is known. It needs an object that says so, of that very backup.
+A mark is "good", "partly" or "bad", or empty if unknown. It needs evidence from an object about that exact backup.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ class _Check(NamedTuple):
     backup_id: str
     """Empty for the whole bank."""
     mark: str
-    """For each backup that was in the bank at its start."""
+    """The mark for each backup that was in the bank when the check started."""
     damaged: frozenset[tuple[str, str]]
     """Sites and ids."""
     is_cut: bool
@@ -51,7 +51,7 @@ class Verifications:
                 self._drills[key] = "good" if is_equal and self._drills.get(key) != "bad" else "bad"
 
     def of(self, backup: _Backup) -> dict[str, str]:
-        """Returns a mark for each of PROOFS. A backup that cannot be used has only the bad ones."""
+        """Return a backup's mark for each of `PROOFS`. An unusable backup keeps only its bad marks."""
         marks = {
             "consistent": {True: "good", False: "bad", None: ""}[backup["consistent"]],
             "checked": self._checked(backup),
@@ -65,55 +65,56 @@ class Verifications:
             if (backup["site"], backup["backupID"]) in check.damaged:
                 mark = "bad"
             elif check.backup_id in ("", backup["backupID"]) and 0 < backup["inBankAt"] < check.started_at:
-                # Only a check that reads everything takes back what an earlier one has found.
+                # Only a full check overrides the finding of an earlier check.
                 mark = check.mark if check.mark == "good" else mark or check.mark
                 mark = "" if check.is_cut and mark != "bad" else mark
         return mark
 
 
 def _completed(checks: Iterable[Item]) -> Iterator[tuple[str, str, _Check]]:
-    """A check that is not Intact names only some of its findings, so it proves nothing about the other backups."""
+    """Yield namespace, bank and result of each completed check. One that is not Intact names only some of its findings,
+    so it proves nothing about the other backups."""
     for item in (each for each in checks if each.phase == "Completed"):
         check = BankCheck(item.raw)
         damaged = frozenset((it.site, it.backup_id) for it in check.status.damaged or () if it.outcome == "damaged")
         mark = _OF_LEVEL.get(check.spec.level, "") if check.holds("Intact") else ""
-        is_cut = bool(check.status.progress and check.status.progress.damaged > len(damaged))
+        is_truncated = bool(check.status.progress and check.status.progress.damaged > len(damaged))
         yield (
             item.namespace,
             item.bank,
-            _Check(unix_time(check.status.started_time), item.backup_id, mark, damaged, is_cut),
+            _Check(unix_time(check.status.started_time), item.backup_id, mark, damaged, is_truncated),
         )
 
 
 def nights_of(
     backups: Iterable[_Backup], attempts: Iterable[tuple[float, str]], proofs: Verifications, noon: float, count: int
 ) -> list[dict[str, Any]]:
-    """Returns `count` nights, from noon to noon; the last one begins at `noon`. `attempts` has the time of each backup
-    that is "running" or has "failed"."""
+    """Summarize `count` days, from noon to noon; the last begins at `noon`. `attempts` has the time and state of each
+    backup that is "running" or has "failed"."""
     first = noon - (count - 1) * DAY_SECONDS
-    made, tried = defaultdict[float, list[_Backup]](list), defaultdict[float, set[str]](set)
+    by_day, states = defaultdict[float, list[_Backup]](list), defaultdict[float, set[str]](set)
     for backup in backups:
-        made[(backup["time"] - first) // DAY_SECONDS].append(backup)
+        by_day[(backup["time"] - first) // DAY_SECONDS].append(backup)
     for time, state in attempts:
-        tried[(time - first) // DAY_SECONDS].add(state)
-    return [{"from": first + at * DAY_SECONDS, **_night(made[at], tried[at], proofs)} for at in range(count)]
+        states[(time - first) // DAY_SECONDS].add(state)
+    return [{"from": first + day * DAY_SECONDS, **_night(by_day[day], states[day], proofs)} for day in range(count)]
 
 
-def _night(backups: Sequence[_Backup], tried: set[str], proofs: Verifications) -> dict[str, Any]:
-    """The good marks are all of one backup, so that several do not add up to one that does not exist. A bad mark of any
-    backup is shown."""
+def _night(backups: Sequence[_Backup], states: set[str], proofs: Verifications) -> dict[str, Any]:
+    """Return the marks and totals of one day. The good marks come from a single backup, so that they do not add up to a
+    backup that does not exist. A bad mark of any backup is shown."""
     marks = [proofs.of(each) for each in backups]
     best = max(marks, key=lambda each: sum(map(_WORTH.__getitem__, each.values())), default=dict.fromkeys(PROOFS, ""))
     usable = sum(not each["fault"] for each in backups)
-    if "failed" in tried or usable < len(backups):
-        made = "partly" if usable else "bad"
+    if "failed" in states or usable < len(backups):
+        day_mark = "partly" if usable else "bad"
     else:
-        made = "good" if usable else "running" if tried else ""
+        day_mark = "good" if usable else "running" if states else ""
     # A copy in another bank has the id of its backup.
     stored = {each["backupID"]: each["storedBytes"] for each in backups[::-1] if each["storedBytes"] is not None}
     is_known = stored and len(stored) == len({each["backupID"] for each in backups})
     return {
-        "made": made,
+        "made": day_mark,
         **{name: "bad" if any(each[name] == "bad" for each in marks) else best[name] for name in PROOFS},
         "backups": len({each["backupID"] for each in backups if not each["fault"]}),
         "storedBytes": sum(stored.values()) if is_known else None,

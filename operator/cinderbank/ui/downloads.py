@@ -1,4 +1,4 @@
-"""Tickets for downloads, and how each download went. A browser cannot send the token when it follows a link."""
+"""Single-use tickets for downloads, because a browser cannot send the token when it follows a link."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from cinderbank.kube.objects import Raw
 TICKET_SECONDS = 30.0
 MOST_KEPT = 100
 MOST_NAME_BYTES = 200
-"""Browsers add to a name, such as .crdownload, and file systems take 255 bytes."""
+"""File systems allow 255 bytes, and browsers append suffixes such as .crdownload."""
 BROKEN_OFF = "The browser canceled it, or the connection was lost."
 
 
@@ -29,7 +29,7 @@ class Download:
     pieces: Callable[[], Generator[bytes, None, None]]
 
     def headers(self) -> dict[str, str]:
-        """With these a browser saves it without showing it, and notices if its end is missing."""
+        """Return the headers that make a browser save the file without showing it, and detect truncation."""
         name = saved_name(self.name)
         plain = re.sub(r"[^A-Za-z0-9._-]", "_", name)
         size = {"Transfer-Encoding": "chunked"} if self.size_bytes is None else {"Content-Length": str(self.size_bytes)}
@@ -44,7 +44,7 @@ class Download:
 
 
 def saved_name(raw: bytes) -> str:
-    """Returns a name without a path, and without what is invisible or not UTF-8. A long one loses its middle."""
+    """Replace separators, invisible characters and invalid UTF-8 in a name. Shorten a long one in the middle."""
     if len(raw) > MOST_NAME_BYTES:
         raw = raw[: MOST_NAME_BYTES - 21] + b"_" + raw[-20:]
     text = raw.decode("utf-8", "surrogateescape")
@@ -61,7 +61,7 @@ class _Issued:
 
 
 class Downloads:
-    """Thread-safe."""
+    """Issues download tickets and tracks the state of each download. Thread-safe."""
 
     def __init__(self, ticket_seconds: float = TICKET_SECONDS) -> None:
         self._ticket_seconds = ticket_seconds
@@ -69,7 +69,7 @@ class Downloads:
         self._issued: dict[str, _Issued] = {}
 
     def issue(self, download: Download) -> str:
-        """Returns a ticket that works once, and only for a short time."""
+        """Return a ticket that works once, and only for a short time."""
         ticket = secrets.token_urlsafe(32)
         with self._lock:
             for old in [key for key, each in self._issued.items() if each.state != "running"][:-MOST_KEPT]:
@@ -78,53 +78,53 @@ class Downloads:
         return ticket
 
     def outcome(self, ticket: str) -> Raw:
-        """The state is waiting, running, done or failed. Raises SourceGone."""
+        """Return a download's progress, error and state (waiting, running, done or failed). Raises SourceGone."""
         with self._lock:
-            issued = self._find(ticket)
-            return {"state": issued.state, "sentBytes": issued.sent_bytes, "error": issued.error}
+            entry = self._find(ticket)
+            return {"state": entry.state, "sentBytes": entry.sent_bytes, "error": entry.error}
 
     @contextmanager
     def redeemed(self, ticket: str) -> Iterator[tuple[Download, Iterator[bytes]]]:
-        """Yields pieces that are not empty, the last one only when all have proved right. An exception that leaves the block
-        makes the download a failed one. Raises SourceGone for a ticket that is unknown, used or too old."""
+        """Redeem a ticket, and yield the download with its non-empty pieces; the last is withheld until all are
+        verified. An exception in the block fails the download. Raises SourceGone for an invalid or used ticket."""
         with self._lock:
-            if (issued := self._find(ticket)).state != "waiting":
+            if (entry := self._find(ticket)).state != "waiting":
                 raise SourceGone("this link was used or has expired; choose Download again")
-            issued.state = "running"
-        state, why = "failed", "An internal error occurred; see the terminal that runs `cinderbank ui`."
+            entry.state = "running"
+        state, message = "failed", "An internal error occurred; see the terminal that runs `cinderbank ui`."
         try:
-            with closing(_checked(issued)) as pieces:
-                yield issued.download, pieces
-            state, why = "done", ""
+            with closing(_checked(entry)) as pieces:
+                yield entry.download, pieces
+            state, message = "done", ""
         except CinderbankError as error:
-            why = error.message
+            message = error.message
             raise
         except (ConnectionError, TimeoutError):
-            why = BROKEN_OFF
+            message = BROKEN_OFF
             raise
         finally:
             with self._lock:
-                issued.state, issued.error = state, why
+                entry.state, entry.error = state, message
 
     def _find(self, ticket: str) -> _Issued:
-        if (issued := self._issued.get(ticket)) is None:
+        if (entry := self._issued.get(ticket)) is None:
             raise SourceGone("there is no such download")
-        if issued.state == "waiting" and time.monotonic() >= issued.expires_at:
-            issued.state, issued.error = "failed", "The browser did not start it, and may be blocking downloads."
-        return issued
+        if entry.state == "waiting" and time.monotonic() >= entry.expires_at:
+            entry.state, entry.error = "failed", "The browser did not start it, and may be blocking downloads."
+        return entry
 
 
-def _checked(issued: _Issued) -> Generator[bytes, None, None]:
-    size_bytes, held = issued.download.size_bytes, b""
-    with closing(issued.download.pieces()) as pieces:
+def _checked(entry: _Issued) -> Generator[bytes, None, None]:
+    size_bytes, held = entry.download.size_bytes, b""
+    with closing(entry.download.pieces()) as pieces:
         for piece in filter(None, pieces):
-            if size_bytes is not None and issued.sent_bytes + len(held) + len(piece) > size_bytes:
+            if size_bytes is not None and entry.sent_bytes + len(held) + len(piece) > size_bytes:
                 raise DataCorrupt(f"the file has more than its {size_bytes} bytes")
             if held:
                 yield held
-            issued.sent_bytes, held = issued.sent_bytes + len(held), piece
-    if size_bytes not in (None, issued.sent_bytes + len(held)):
+            entry.sent_bytes, held = entry.sent_bytes + len(held), piece
+    if size_bytes not in (None, entry.sent_bytes + len(held)):
         raise DataCorrupt(f"the file has less than its {size_bytes} bytes")
     if held:
         yield held
-    issued.sent_bytes += len(held)
+    entry.sent_bytes += len(held)

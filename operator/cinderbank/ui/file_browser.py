@@ -1,4 +1,4 @@
-"""What the page can ask about the files of a backup. Each part of a path travels as base64, beside its text for people."""
+"""The routes for the files of a backup. Each path component is sent as base64, along with its display text."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from cinderbank.ui.guestfs_appliance import Appliance, NotYet
 
 ROWS = 100
 WAIT_SECONDS = 1.0
-"""Then the page is told to ask again: a browser has only six connections for all its requests."""
+"""After this time the page is told to retry: a browser has only six connections for all its requests."""
 
 
 class Source(ApiModel):
@@ -44,7 +44,7 @@ class _Place(_Visit):
     start: Annotated[int, Field(ge=0)] = 0
 
     def raw_path(self) -> bytes:
-        """Raises InvalidSpec."""
+        """Decode and join the components of the path. Raises InvalidSpec."""
         try:
             parts = [base64.b64decode(each, validate=True) for each in self.path]
         except ValueError:
@@ -60,8 +60,8 @@ class _Ticket(ApiModel):
 
 
 class FileBrowser:
-    """Each method takes the JSON of a request. It raises InvalidSpec, SourceGone, and what Volume and its start raise. The
-    answer `waiting` means that the same request is to be sent again. Thread-safe."""
+    """The routes that browse a backup. Each takes a request's JSON, and raises InvalidSpec, SourceGone, or the errors
+    of opening and reading the volume. The response `waiting` means: send the same request again. Thread-safe."""
 
     def __init__(self, machine: Appliance[Source, Volume], downloads: Downloads) -> None:
         self._machine, self._downloads = machine, downloads
@@ -69,7 +69,7 @@ class FileBrowser:
         self._visit: tuple[str, Source] | None = None
 
     def open_files(self, request: object) -> Raw:
-        """Begins a visit, and ends the one before: two tabs must not take the machine from each other in turns."""
+        """Start browsing a backup (a visit). End the previous visit, so that tabs do not compete for the appliance."""
         source, visit = Source.read(request, "request"), secrets.token_hex(16)
         if not (layout.is_backup_id(source.backup_id) and layout.is_site(source.site)):
             raise InvalidSpec(f"request: site {source.site!r} or backup ID {source.backup_id!r} is not valid")
@@ -79,7 +79,7 @@ class FileBrowser:
         return {"visit": visit}
 
     def close_files(self, request: object) -> Raw:
-        """A running download goes on to its end."""
+        """End a visit. A running download continues to its end."""
         visit = _Visit.read(request, "request").visit
         with self._lock:
             if self._visit and self._visit[0] == visit:
@@ -88,27 +88,27 @@ class FileBrowser:
         return {}
 
     def list_files(self, request: object) -> Raw:
-        """Returns a part of a folder. If its file system cannot be read, the answer still names the others."""
-        place = _Place.read(request, "request")
-        path = place.raw_path()
+        """Return one page of a folder. If its file system is unreadable, the response still lists the others."""
+        location = _Place.read(request, "request")
+        path = location.raw_path()
 
-        def listing(_: Source, volume: Volume) -> Raw:
+        def list_folder(_: Source, volume: Volume) -> Raw:
             systems = [
                 {"name": each.name, "type": each.type, "label": each.label, "sizeBytes": each.size_bytes}
                 for each in volume.file_systems
                 if each.type not in ("", "swap", "LVM2_member")
             ]
             try:
-                mounted = volume.mount(place.file_system)
+                mounted = volume.mount(location.file_system)
             except (DataCorrupt, Unsupported) as error:
-                return {"fileSystems": systems, "fileSystem": place.file_system, "refusal": error.message}
+                return {"fileSystems": systems, "fileSystem": location.file_system, "refusal": error.message}
             try:
                 folder, names = volume.names(path.rstrip(b"/") + b"/")
             except SourceGone as error:
                 if error.reason != "FileNotFound":
                     raise
                 raise SourceGone(f"{shown(path)} is not a directory in this file system") from None
-            start = max(0, min(place.start, (len(names) - 1) // ROWS * ROWS))
+            start = max(0, min(location.start, (len(names) - 1) // ROWS * ROWS))
             return {
                 "fileSystems": systems,
                 "fileSystem": mounted.name,
@@ -120,47 +120,49 @@ class FileBrowser:
                 "rows": [_row(each) for each in volume.files(folder, names[start : start + ROWS])],
             }
 
-        return self._with_volume(place, listing)
+        return self._with_volume(location, list_folder)
 
     def download(self, request: object) -> Raw:
-        """Returns the ticket for the bytes of a file, or for a tar archive of a folder."""
-        place = _Place.read(request, "request")
-        path = place.raw_path()
+        """Return the ticket for the bytes of a file, or for a tar archive of a folder."""
+        location = _Place.read(request, "request")
+        path = location.raw_path()
 
-        def ticket(source: Source, volume: Volume) -> Raw:
-            system = volume.mount(place.file_system).name
-            real, file = volume.find(path)
-            top, is_folder = top_name(real, source.backup_id), file.kind == "folder"
+        def issue_ticket(source: Source, volume: Volume) -> Raw:
+            system = volume.mount(location.file_system).name
+            real_path, file = volume.find(path)
+            top, is_folder = top_name(real_path, source.backup_id), file.kind == "folder"
             if file.kind not in ("file", "folder"):
-                raise Unsupported(f"{shown(real)} has no content of its own; download the directory that contains it")
+                raise Unsupported(
+                    f"{shown(real_path)} has no content of its own; download the directory that contains it"
+                )
 
             def pieces() -> Generator[bytes, None, None]:
-                with self._machine.lent(source, None) as lent:
-                    lent.mount(system)
-                    members = (each for each in lent.members(real, file, top))
-                    with closing(members):  # before the next request gets the machine
+                with self._machine.lent(source, None) as acquired:
+                    acquired.mount(system)
+                    members = (each for each in acquired.members(real_path, file, top))
+                    with closing(members):  # before the next request gets the appliance
                         yield from as_tar(members) if is_folder else (it for each in members for it in each.content)
 
             download = Download(top + b".tar", None, pieces) if is_folder else Download(top, file.size_bytes, pieces)
             return {"ticket": self._downloads.issue(download), "sizeBytes": download.size_bytes}
 
-        return self._with_volume(place, ticket)
+        return self._with_volume(location, issue_ticket)
 
     def downloaded(self, request: object) -> Raw:
-        """Says how far a download is, or why it has failed."""
+        """Return the progress of a download, or why it has failed."""
         return self._downloads.outcome(_Ticket.read(request, "request").ticket)
 
-    def _with_volume(self, place: _Place, work: Callable[[Source, Volume], Raw]) -> Raw:
+    def _with_volume(self, location: _Place, work: Callable[[Source, Volume], Raw]) -> Raw:
         with self._lock:
-            if self._visit is None or self._visit[0] != place.visit:
+            if self._visit is None or self._visit[0] != location.visit:
                 raise SourceGone("these files were closed, or others were opened since; open them again")
             source = self._visit[1]
             self._machine.wake(source)
         try:
             with self._machine.lent(source, WAIT_SECONDS) as volume:
                 return work(source, volume)
-        except NotYet as why:
-            return {"waiting": why.reason}
+        except NotYet as error:
+            return {"waiting": error.reason}
 
 
 def _name(raw: bytes) -> Raw:

@@ -1,4 +1,4 @@
-"""Keeps at most one virtual machine, and lends it to one request at a time."""
+"""Runs at most one libguestfs appliance (a virtual machine), which one request at a time may use."""
 
 from __future__ import annotations
 
@@ -26,11 +26,11 @@ V = TypeVar("V", bound=Started)
 
 
 class NotYet(Conflict):
-    """The reason is Starting or Busy."""
+    """The appliance cannot be used yet. The reason is Starting or Busy."""
 
 
 class Appliance(Generic[K, V]):
-    """`opener` starts one for a backup. A machine that is lent ends only with `run`. Thread-safe."""
+    """Runs the appliance that `opener` starts for a backup. While in use, it stops only if `run` ends. Thread-safe."""
 
     def __init__(self, opener: Callable[[K], AbstractContextManager[V]], idle_seconds: float = IDLE_SECONDS) -> None:
         self._opener, self._idle_seconds = opener, idle_seconds
@@ -42,19 +42,19 @@ class Appliance(Generic[K, V]):
         self._is_lent = self._is_stopped = False
 
     def run(self) -> None:
-        """Starts and ends the machines until `stop`. In the main thread, the exception of a signal ends the present one at
-        once, also while it starts or is lent."""
+        """Start and stop appliances until `stop` is called. In the main thread, a signal's exception stops the current
+        one at once, even while it starts or is in use."""
         while True:
             with self._changed:
                 self._changed.wait_for(lambda: self._is_stopped or self._wanted is not None)
                 if self._is_stopped or (backup := self._wanted) is None:
                     return
             try:
-                with self._opener(backup) as started:
-                    self._keep(backup, started)
+                with self._opener(backup) as appliance:
+                    self._keep(backup, appliance)
             except CinderbankError as error:
                 self._fail(backup, error)
-            except Exception as error:  # the rest of the page must go on
+            except Exception as error:  # the rest of the web UI must keep working
                 log.exception("the files of a backup cannot be opened")
                 self._fail(
                     backup, BrokenInvariant(f"{type(error).__name__}; see the terminal that runs `cinderbank ui`")
@@ -66,54 +66,55 @@ class Appliance(Generic[K, V]):
             self._changed.notify_all()
 
     def choose(self, backup: K | None) -> None:
-        """The machine of any other backup ends, and a failure is forgotten. Does not wait."""
+        """Select the backup to open, without waiting. This stops any other appliance, and clears a failure."""
         with self._changed:
             self._wanted, self._failure = backup, None
             self._changed.notify_all()
 
     def wake(self, backup: K) -> None:
-        """Starts it again if it has ended by itself, unless its start has failed. Does not wait."""
+        """Restart an appliance that has stopped by itself, unless its start has failed. Does not wait."""
         with self._changed:
             if self._wanted is None and self._failure is None:
                 self.choose(backup)
 
     @contextmanager
     def lent(self, backup: K, wait_seconds: float | None) -> Iterator[V]:
-        """Raises NotYet after that time, the error of a failed start, and SourceGone if this backup is not chosen."""
+        """Yield the backup's appliance for exclusive use. Raises `ApplianceNotReady` after `wait_seconds`, the error of
+        a failed start, or SourceGone if this backup is not chosen."""
 
-        def free() -> V | None:
+        def find_free() -> V | None:
             if self._open and self._open[0] == backup and not self._is_lent and self._open[1].is_usable:
                 return self._open[1]
             return None
 
         with self._changed:
-            self._changed.notify_all()  # `run` may not know yet that it has died
-            self._changed.wait_for(lambda: self._wanted != backup or free() is not None, wait_seconds)
+            self._changed.notify_all()  # `run` may not know yet that the appliance has died
+            self._changed.wait_for(lambda: self._wanted != backup or find_free() is not None, wait_seconds)
             if self._wanted != backup:
                 raise self._failure or SourceGone("the files of this backup were closed; open them again")
-            if (started := free()) is None:
+            if (appliance := find_free()) is None:
                 raise NotYet("the virtual machine is not ready", reason="Busy" if self._is_lent else "Starting")
             self._is_lent = True
         try:
-            yield started
+            yield appliance
         finally:
             with self._changed:
                 self._is_lent, self._returned_at = False, time.monotonic()
                 self._changed.notify_all()
 
-    def _keep(self, backup: K, started: V) -> None:
-        """Returns when this machine is to end."""
+    def _keep(self, backup: K, appliance: V) -> None:
+        """Offer a started appliance to requests. Return once it is unwanted, dead or idle for too long."""
         with self._changed:
-            self._open, self._returned_at, ready_at = (backup, started), None, time.monotonic()
+            self._open, self._returned_at, ready_at = (backup, appliance), None, time.monotonic()
             self._changed.notify_all()
             try:
                 while not self._is_stopped and (self._is_lent or self._wanted == backup):
-                    left_seconds = self._idle_left_seconds(ready_at)
+                    remaining_seconds = self._idle_left_seconds(ready_at)
                     if self._is_lent:
                         self._changed.wait()
-                    elif started.is_usable and left_seconds > 0:
-                        self._changed.wait(left_seconds)
-                    elif left_seconds <= 0:
+                    elif appliance.is_usable and remaining_seconds > 0:
+                        self._changed.wait(remaining_seconds)
+                    elif remaining_seconds <= 0:
                         self.choose(None)
                     elif self._returned_at is None:  # another start would end in the same way, for ever
                         raise SourceGone("the virtual machine stopped before it was used; open the files again")

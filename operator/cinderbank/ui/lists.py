@@ -55,7 +55,7 @@ _Replaced = Mapping[Name, Mapping[tuple[str, str], Warned]]
 
 RUN_KINDS = (VOLUME_BACKUP, VOLUME_RESTORE, BANK_CHECK)
 LATE_SECONDS = 900
-"""An operator that works is never this late with a scheduled run, and a sync of a catalogue never takes this long."""
+"""An operator that works is never this late with a scheduled run, and a sync of a catalog never takes this long."""
 OBJECTS_OF_A_PROBLEM = 3
 
 STATES = {
@@ -83,13 +83,12 @@ class Lists:
     proofs: Verifications = field(default_factory=Verifications)
 
     def nights(self, row: Row, noon: float, count: int) -> list[Row]:
-        """Returns the last nights of a row of the volumes."""
+        """Return the daily history of the volume in `row`: `count` days, the last of which begins at `noon`."""
         volume = self.volumes[row["namespace"], row["volumeID"]]
         return nights_of(volume.counted, volume.attempts, self.proofs, noon, count)
 
     def page(self, name: str, search: str, start: int, size: int, volume: Name | None = None) -> Row:
-        """Returns a part of the rows that contain every word of `search`, and are of this `volume`. A `start` beyond the
-        end gives the last part."""
+        """Return a page of the rows that match `volume` and all words of `search`; the last if `start` is too high."""
         rows = self.rows[name]
         if volume:
             rows = [row for row in rows if (row["namespace"], row.get("volumeID")) == volume]
@@ -102,34 +101,34 @@ class Lists:
 
 
 def lists_of(items: Iterable[Item], now: float) -> Lists:
-    of: dict[str, list[Item]] = defaultdict(list)
+    by_kind: dict[str, list[Item]] = defaultdict(list)
     for item in items:
         if not (item.kind == VOLUME_RESTORE and VolumeRestore(item.raw).spec.dry_run):
-            of[item.kind].append(item)
-    backups, points = _backups(of, now)
+            by_kind[item.kind].append(item)
+    backups, points = _backups(by_kind, now)
     replaced = {bank: superseded(own) for bank, own in points.items()}
     warnings = dict(_warnings(points, replaced))
-    known = dict(_volumes(of, backups, now))
-    volumes = [_volume_row(key, volume, now) for key, volume in known.items()]
+    summaries = dict(_volumes(by_kind, backups, now))
+    volumes = [_volume_row(key, volume, now) for key, volume in summaries.items()]
     for row in volumes:
         newest = tuple(row["newest"][each] for each in ("namespace", "bank", "site", "backupID") if row["newest"])
         row["warnings"] = [each.message for each in warnings.get(newest, ())]
-        row["superseded"] = _is_superseded(known[row["namespace"], row["volumeID"]], replaced)
+        row["superseded"] = _is_superseded(summaries[row["namespace"], row["volumeID"]], replaced)
     volumes.sort(key=_volume_order)
-    runs = sorted((_run_row(item) for kind in RUN_KINDS for item in of[kind]), key=_run_order)
+    runs = sorted((_run_row(item) for kind in RUN_KINDS for item in by_kind[kind]), key=_run_order)
     rows = {
         "volumes": volumes,
         "backups": backups,
         "activity": runs,
         "running": [row for row in runs if row["running"]],
-        "problems": list(_problems(of, now)),
-        "policies": sorted((_policy_row(item, now) for item in of[VOLUME_BACKUP_POLICY]), key=_policy_order),
-        "banks": [_bank_row(item) for item in of[BACKUP_BANK]],
-        "standbys": [_standby_row(item) for item in of[VOLUME_STANDBY]],
+        "problems": list(_problems(by_kind, now)),
+        "policies": sorted((_policy_row(item, now) for item in by_kind[VOLUME_BACKUP_POLICY]), key=_policy_order),
+        "banks": [_bank_row(item) for item in by_kind[BACKUP_BANK]],
+        "standbys": [_standby_row(item) for item in by_kind[VOLUME_STANDBY]],
     }
     severities = Counter(row["severity"] for row in volumes if not row["superseded"])
-    folded = {(row["namespace"], row["volumeID"]) for row in volumes if row["superseded"]}
-    without_policy = sum(_count_unprotected(policy, folded) for policy in of[VOLUME_BACKUP_POLICY])
+    superseded_keys = {(row["namespace"], row["volumeID"]) for row in volumes if row["superseded"]}
+    without_policy = sum(_count_unprotected(policy, superseded_keys) for policy in by_kind[VOLUME_BACKUP_POLICY])
     counts = {
         "protected": severities["good"],
         "atRisk": max(severities["bad"] + severities["warning"], without_policy),
@@ -137,26 +136,32 @@ def lists_of(items: Iterable[Item], now: float) -> Lists:
         "running": len(rows["running"]),
         "problems": len(_grouped(rows["problems"], 0)),
     }
-    return Lists(rows, counts, list(_notes(of)), warnings, known, Verifications(of[BANK_CHECK], of[VOLUME_RESTORE]))
+    return Lists(
+        rows,
+        counts,
+        list(_notes(by_kind)),
+        warnings,
+        summaries,
+        Verifications(by_kind[BANK_CHECK], by_kind[VOLUME_RESTORE]),
+    )
 
 
-# Backups
+def _backups(by_kind: Mapping[str, list[Item]], now: float) -> tuple[list[Row], dict[Name, list[Point]]]:
+    """Return a row for each backup in each bank, newest first, and the backups by bank. A VolumeBackup shows how a
+    backup was made; only its RecoveryPoint shows whether it is still intact."""
 
-
-def _backups(of: Mapping[str, list[Item]], now: float) -> tuple[list[Row], dict[Name, list[Point]]]:
-    """One row for each backup in each bank, the newest first, and the backups by bank. A VolumeBackup says how it was
-    made; only its RecoveryPoint says whether it is still intact."""
-
-    def by_place(items: Iterable[Item]) -> dict[tuple[str, ...], Item]:
+    def by_location(items: Iterable[Item]) -> dict[tuple[str, ...], Item]:
         return {(item.namespace, item.bank, item.site, item.volume_id, item.backup_id): item for item in items}
 
-    made = by_place(item for item in of[VOLUME_BACKUP] if (item.ready or item.point) and item.phase != "Deleting")
-    points = by_place(item for item in of[RECOVERY_POINT] if item.reason != "Pending")
-    own_sites = {(bank.namespace, bank.site) for bank in of[BACKUP_BANK]}
-    past = {(bank.namespace, bank.name) for bank in of[BACKUP_BANK] if BackupBank(bank.raw).spec.at}
-    catalogued_until = dict(_complete_catalogues(of[BACKUP_BANK], points.values()))
+    completed = by_location(
+        item for item in by_kind[VOLUME_BACKUP] if (item.ready or item.point) and item.phase != "Deleting"
+    )
+    points = by_location(item for item in by_kind[RECOVERY_POINT] if item.reason != "Pending")
+    own_sites = {(bank.namespace, bank.site) for bank in by_kind[BACKUP_BANK]}
+    past = {(bank.namespace, bank.name) for bank in by_kind[BACKUP_BANK] if BackupBank(bank.raw).spec.at}
+    catalogued_until = dict(_complete_catalogues(by_kind[BACKUP_BANK], points.values()))
     rows, by_bank = [], defaultdict(list)
-    for key, item in (points | made).items():
+    for key, item in (points | completed).items():
         point = points.get(key)
         if item.point and item.point.fault:
             fault = item.reason
@@ -170,14 +175,14 @@ def _backups(of: Mapping[str, list[Item]], now: float) -> tuple[list[Row], dict[
         rows.append(
             {
                 "namespace": item.namespace,
-                "name": item.name if key in made else "",
+                "name": item.name if key in completed else "",
                 "volume": item.volume_name,
                 "claim": item.claim,
                 "volumeID": item.volume_id,
                 "backupID": item.backup_id,
                 "bank": item.bank,
                 "site": item.site,
-                "own": key in made or (item.namespace, item.site) in own_sites,
+                "own": key in completed or (item.namespace, item.site) in own_sites,
                 "policy": item.policy,
                 "time": item.snapshot_at or (shown.at.timestamp() if shown else 0),
                 "sizeGiB": item.size_gib,
@@ -192,7 +197,7 @@ def _backups(of: Mapping[str, list[Item]], now: float) -> tuple[list[Row], dict[
                 "locked": locked_until > now,
                 "past": (item.namespace, item.bank) in past,
                 "origin": restored_text(shown.metadata) if shown else "",
-                "inBankAt": item.ended_at if key in made else item.created_at,
+                "inBankAt": item.ended_at if key in completed else item.created_at,
             }
         )
     return sorted(rows, key=lambda row: (row["time"], row["name"]), reverse=True), by_bank
@@ -207,24 +212,21 @@ def _warnings(
             volumes[point.volume].append(point)
         for volume, own in volumes.items():
             if good := max((each for each in own if not each.problem), key=lambda each: each.rank, default=None):
-                passed = passed_over((each, each.problem) for each in own if each.is_newer_than(good))
-                found = filter(None, (replaced[bank].get(volume), *passed))
+                skipped = passed_over((each, each.problem) for each in own if each.is_newer_than(good))
+                found = filter(None, (replaced[bank].get(volume), *skipped))
                 yield (*bank, good.key.site, good.key.backup_id), bounded(found)
 
 
 def _complete_catalogues(banks: Sequence[Item], points: Iterable[Item]) -> Iterator[tuple[Name, float]]:
-    """Yields each bank that has a RecoveryPoint for every backup, and up to which time that holds."""
-    seen = Counter((point.namespace, point.bank) for point in points)
+    """Yield each bank that has a RecoveryPoint for every backup, and up to which time that holds."""
+    counts = Counter((point.namespace, point.bank) for point in points)
     for bank in banks:
         name, found = (bank.namespace, bank.name), BackupBank(bank.raw)
         spec, status = found.spec.catalog, or_empty(found.status.catalog, CatalogStatus)
         is_limited = spec.max_entries == 0 or any(stored(spec.selector).values()) or found.spec.at is not None
         is_current = status.observed_generation == found.metadata.generation
-        if is_current and not is_limited and status.backups == seen[name]:
+        if is_current and not is_limited and status.backups == counts[name]:
             yield name, unix_time(status.last_sync_time) - LATE_SECONDS
-
-
-# Volumes
 
 
 @dataclass(slots=True)
@@ -243,9 +245,9 @@ class Volume:
     known_by: tuple[str, str] | None = None
     """Kind and name of an object that has the credentials for it."""
     cinder_name: str = ""
-    """Empty unless it is known exactly. `name` may be that of a claim."""
+    """Empty unless it is known exactly. `name` may be that of a PVC."""
     origin: str = ""
-    """Empty unless a restore made it."""
+    """Says what the volume was restored from; empty unless a restore created it."""
 
     @property
     def is_own(self) -> bool:
@@ -253,14 +255,14 @@ class Volume:
 
     @property
     def counted(self) -> list[Row]:
-        """Another site may write a backup with the id of one of our volumes. That does not protect the volume."""
+        """The backups that count for this volume. Another site's backups with the ID of one of our volumes do not."""
         return [row for row in self.backups if row["own"]] if self.is_own else self.backups
 
 
-def _volumes(of: Mapping[str, list[Item]], backups: Sequence[Row], now: float) -> dict[Name, Volume]:
-    """Returns each volume that any object names, by namespace and id."""
+def _volumes(by_kind: Mapping[str, list[Item]], backups: Sequence[Row], now: float) -> dict[Name, Volume]:
+    """Return each volume that any object names, by namespace and id."""
     volumes: dict[Name, Volume] = defaultdict(Volume)
-    for item in sorted((each for each in of[VOLUME_BACKUP] if each.volume_id), key=lambda each: each.created_at):
+    for item in sorted((each for each in by_kind[VOLUME_BACKUP] if each.volume_id), key=lambda each: each.created_at):
         volume = volumes[item.namespace, item.volume_id]
         volume.name = item.volume_name or volume.name
         volume.made_by[item.policy] = item.snapshot_at if item.ready else volume.made_by.get(item.policy, 0)
@@ -276,20 +278,20 @@ def _volumes(of: Mapping[str, list[Item]], backups: Sequence[Row], now: float) -
         volume.name = volume.name or row["volume"]
         volume.origin = volume.origin or row["origin"]
         volume.backups.append(row)
-    for policy in of[VOLUME_BACKUP_POLICY]:
+    for policy in by_kind[VOLUME_BACKUP_POLICY]:
         for each in (*VolumeBackupPolicy(policy.raw).status.volumes, *_unprotected(policy).volumes):
             volume = volumes[policy.namespace, each.volume_id]
             volume.name = volume.name or each.name or ""
             volume.known_by = volume.known_by or (policy.kind, policy.name)
             volume.cinder_name = each.name or ""
-        promise = _promise(policy, now)
+        coverage = _promise(policy, now)
         for key in _selected(policy, volumes):
-            volumes[key].policies.append(promise)
+            volumes[key].policies.append(coverage)
             volumes[key].known_by = policy.kind, volumes[key].policies[0].name
-    for item in of[VOLUME_RESTORE]:  # until a restored volume has a backup, only its restore tells
+    for item in by_kind[VOLUME_RESTORE]:  # until a restored volume has a backup, only its restore shows the origin
         restore = VolumeRestore(item.raw)
-        if item.backup_id and (made := volumes.get((item.namespace, restore.status.created_volume_id or ""))):
-            made.origin = made.origin or restored_text({RESTORED_FROM: item.volume_id})
+        if item.backup_id and (restored := volumes.get((item.namespace, restore.status.created_volume_id or ""))):
+            restored.origin = restored.origin or restored_text({RESTORED_FROM: item.volume_id})
     return volumes
 
 
@@ -303,7 +305,7 @@ def _count_unprotected(policy: Item, ignored: set[Name]) -> int:
 
 
 def _is_superseded(volume: Volume, replaced: _Replaced) -> bool:
-    """True if a bank with the volume's newest backup shows that a restored volume has replaced it.
+    """Return True if a bank with the volume's newest backup shows that a restored volume has replaced it.
 
     In a bank, a volume whose backups fail while a restored copy is backed up looks the same. So a volume that a policy
     still selects counts as in use, unless that policy is suspended.
@@ -317,8 +319,8 @@ def _is_superseded(volume: Volume, replaced: _Replaced) -> bool:
 
 
 def _selected(policy: Item, volumes: Mapping[Name, Volume]) -> set[Name]:
-    """A status names only the 20 volumes with the oldest backups. So the other selected volumes are those whose newest
-    backup by this policy is at least as new as that of the 20th."""
+    """Return the volumes that a policy selects. Its status names only the 20 with the oldest backups, so add those
+    whose newest backup by this policy is at least as new as that of the 20th."""
     status = VolumeBackupPolicy(policy.raw).status
     found = {(policy.namespace, each.volume_id) for each in status.volumes}
     if 0 < len(status.volumes) < status.volumes_selected:
@@ -329,7 +331,7 @@ def _selected(policy: Item, volumes: Mapping[Name, Volume]) -> set[Name]:
 
 
 def _volume_row(key: Name, volume: Volume, now: float) -> Row:
-    # What only a bank with spec.at shows is deleted in the present. It can be restored, but protects nothing.
+    # A backup that only a bank with spec.at shows has been deleted. It can be restored, but protects nothing.
     backups = [row for row in volume.counted if not (row["past"] and volume.is_own)]
     good = [row for row in backups if not row["fault"]]
     newest = next((row for row in (*good, *volume.counted) if not row["fault"]), None)
@@ -362,7 +364,7 @@ def _volume_row(key: Name, volume: Volume, now: float) -> Row:
 
 
 def _volume_order(row: Row) -> tuple[Any, ...]:
-    """Volumes in use come first, beginning with the least protected. Superseded ones follow, beginning with the newest."""
+    """Return a sort key: volumes in use, least protected first, and then superseded ones, newest first."""
     time = row["newest"]["time"] if row["newest"] else 0
     if row["superseded"]:
         return len(STATES), -time, row["volume"]
@@ -385,8 +387,8 @@ def _promise(policy: Item, now: float) -> _Promise:
     return _Promise(policy.name, rpo_seconds(found) or math.inf, is_running, found.spec.suspend)
 
 
-def _notes(of: Mapping[str, list[Item]]) -> Iterator[str]:
-    for policy in of[VOLUME_BACKUP_POLICY]:
+def _notes(by_kind: Mapping[str, list[Item]]) -> Iterator[str]:
+    for policy in by_kind[VOLUME_BACKUP_POLICY]:
         name, status = f"{policy.namespace}/{policy.name}", VolumeBackupPolicy(policy.raw).status
         unprotected = _unprotected(policy)
         for count, listed, lack in (
@@ -395,7 +397,7 @@ def _notes(of: Mapping[str, list[Item]]) -> Iterator[str]:
         ):
             if count > len(listed):
                 yield f"Policy {name} has found {count} volumes without {lack}, but lists only {len(listed)} of them."
-    for bank in of[BACKUP_BANK]:
+    for bank in by_kind[BACKUP_BANK]:
         name, catalog = f"{bank.namespace}/{bank.name}", or_empty(BackupBank(bank.raw).status.catalog, CatalogStatus)
         if catalog.pending:
             yield f"The catalog of bank {name} is still being read."
@@ -404,13 +406,12 @@ def _notes(of: Mapping[str, list[Item]]) -> Iterator[str]:
                 f"The catalog of bank {name} leaves out the {count} oldest backups. They are missing here unless"
                 " they have a VolumeBackup. Raise `spec.catalog.maxEntries` to see them."
             )
-    without = {each.namespace for each in of[BACKUP_BANK]} - {each.namespace for each in of[VOLUME_BACKUP_POLICY]}
+    without = {each.namespace for each in by_kind[BACKUP_BANK]} - {
+        each.namespace for each in by_kind[VOLUME_BACKUP_POLICY]
+    }
     if without:
         names = ", ".join(sorted(without)[:5]) + (", ..." if len(without) > 5 else "")
         yield f"Only a policy finds volumes that were never backed up. There is none in namespace {names}."
-
-
-# Runs, problems, policies and banks
 
 
 def _word(item: Item) -> str:
@@ -439,16 +440,16 @@ def _run_row(item: Item) -> Row:
 
 
 def _run_order(row: Row) -> tuple[Any, ...]:
-    """What runs comes first. A restore or a transfer must not be hidden behind a thousand queued backups."""
+    """Return a sort key with running work first. Queued backups must not hide a restore or a transfer."""
     if row["running"]:
         return 0, row["what"] != "restore", not row.get("percent"), row["time"], row["name"]
     return 1, -row["time"], row["name"]
 
 
-def _problems(of: Mapping[str, list[Item]], now: float) -> Iterator[Row]:
-    """Yields the problems of banks first, as they cause others. Leaves out runs that were canceled, only wait, or were
-    repeated with success."""
-    succeeded = (item for kind in RUN_KINDS for item in of[kind] if item.ready)
+def _problems(by_kind: Mapping[str, list[Item]], now: float) -> Iterator[Row]:
+    """Yield problems, first those of banks, which cause others. Omit runs that were canceled, only wait, or were
+    retried successfully."""
+    succeeded = (item for kind in RUN_KINDS for item in by_kind[kind] if item.ready)
     succeeded_at = {
         task: item.created_at for item in sorted(succeeded, key=lambda each: each.created_at) for task in _tasks(item)
     }
@@ -461,36 +462,36 @@ def _problems(of: Mapping[str, list[Item]], now: float) -> Iterator[Row]:
         VOLUME_BACKUP_POLICY,
         VOLUME_STANDBY,
     ):
-        for item in sorted((each for each in of[kind] if each.raw), key=lambda each: -each.created_at):
+        for item in sorted((each for each in by_kind[kind] if each.raw), key=lambda each: -each.created_at):
             has_ended = item.phase in TERMINAL_PHASES
             if item.phase == "Canceled" or (has_ended and succeeded_at.get(_tasks(item)[0], 0) > item.created_at):
                 continue
             for problem in problems(item.raw or {}, datetime.fromtimestamp(now, UTC)):
                 if not (problem.passes and kind in RUN_KINDS and item.phase != "Failed"):
-                    about = {"namespace": item.namespace, "name": item.name, "volume": item.volume_name}
-                    about["phase"] = item.phase if kind in RUN_KINDS else ""
-                    yield {"what": _word(item), "time": item.ended_at, **about, **asdict(problem)}
+                    subject = {"namespace": item.namespace, "name": item.name, "volume": item.volume_name}
+                    subject["phase"] = item.phase if kind in RUN_KINDS else ""
+                    yield {"what": _word(item), "time": item.ended_at, **subject, **asdict(problem)}
 
 
 def _tasks(item: Item) -> list[tuple[Any, ...]]:
-    """Returns the descriptions of what a run does, the most exact first. A repeated run has the same."""
+    """Return keys that identify what a run does, the most exact first. A retry has the same keys."""
     if item.kind == VOLUME_BACKUP:
         subjects: list[object] = [item.volume_id or VolumeBackup(item.raw).spec.source.volume_id, item.volume_name]
     elif item.kind == BANK_CHECK:
         subjects = [(item.backup_id, BankCheck(item.raw).spec.level)]
-    else:  # an undo and an empty volume have no backup, but a claim
-        claim = VolumeRestore(item.raw).spec.target.persistent_volume_claim
-        subjects = [item.backup_id, claim and claim.mode and claim.name]
+    else:  # an undo and an empty volume have no backup, but a PVC
+        pvc = VolumeRestore(item.raw).spec.target.persistent_volume_claim
+        subjects = [item.backup_id, pvc and pvc.mode and pvc.name]
     return [(item.namespace, _word(item), item.bank, each) for each in list(filter(None, subjects)) or [item.name]]
 
 
-def _grouped(rows: Iterable[Row], most_objects: int) -> list[Row]:
-    """A thousand backups that fail for one reason are one problem."""
+def _grouped(rows: Iterable[Row], max_objects: int) -> list[Row]:
+    """Group problems by reason, so that a thousand backups that fail in the same way are one row."""
     groups: dict[tuple[str, str, str], list[Row]] = defaultdict(list)
     for row in rows:
         groups[row["reason"], row["meaning"], row["action"]].append(row)
     return [
-        {"reason": reason, "meaning": meaning, "action": action, "count": len(found), "objects": found[:most_objects]}
+        {"reason": reason, "meaning": meaning, "action": action, "count": len(found), "objects": found[:max_objects]}
         for (reason, meaning, action), found in groups.items()
     ]
 
@@ -500,9 +501,9 @@ def _policy_row(item: Item, now: float) -> Row:
     spec, status = policy.spec, policy.status
     is_current = status.observed_generation == policy.metadata.generation
     next_run = unix_time(status.next_run_time) if is_current and not spec.suspend else 0
-    trouble = next((it for it in problems(item.raw or {}, datetime.fromtimestamp(now, UTC)) if not it.passes), None)
-    if trouble:
-        state, severity = trouble.reason, "bad"
+    problem = next((it for it in problems(item.raw or {}, datetime.fromtimestamp(now, UTC)) if not it.passes), None)
+    if problem:
+        state, severity = problem.reason, "bad"
     elif spec.suspend:
         state, severity = "Suspended", "warning"
     elif not (item.ready and is_current):

@@ -1,4 +1,4 @@
-"""Takes each thing that the page can change, other than by a restore, through three steps: offer, plan, start."""
+"""Runs each change of the web UI, except a restore, in three steps: offer, propose, confirm."""
 
 from __future__ import annotations
 
@@ -46,22 +46,22 @@ class Mutations:
         self._cluster, self._lists, self._plans = cluster, lists, Plans()
 
     def offer(self, request: object) -> Raw:
-        """Says which right the user lacks, or suggests the values of the form."""
-        deed, cluster = self._read(request)
-        if refused := refusal(cluster, deed.rights()):
-            return {"refusal": refused}
-        return {"values": deed.suggestions(cluster, self._lists())}
+        """Return the permission that the user lacks, or else suggested values for the form."""
+        mutation, cluster = self._read(request)
+        if denial := refusal(cluster, mutation.rights()):
+            return {"refusal": denial}
+        return {"values": mutation.suggestions(cluster, self._lists())}
 
     def propose(self, request: object) -> Raw:
-        """Returns what would happen. If that is possible, the answer has an id for `confirm`."""
-        deed, cluster = self._read(request)
-        if refused := refusal(cluster, deed.rights()):  # a deletion with half of its rights would stop halfway
-            raise Forbidden(refused)
-        plan = deed.plan(cluster, self._lists())
+        """Return the plan of a mutation. If it is possible, the response has an ID for `confirm`."""
+        mutation, cluster = self._read(request)
+        if denial := refusal(cluster, mutation.rights()):  # with partial permissions, a deletion would stop halfway
+            raise Forbidden(denial)
+        plan = mutation.plan(cluster, self._lists())
         if isinstance(plan, Problem):
             return {"problem": asdict(plan)}
-        shows = {"lines": dict(plan.lines), "effect": plan.effect, "warnings": list(dict.fromkeys(plan.warnings))}
-        return {"plan": self._plans.keep(plan.start), **shows}
+        summary = {"lines": dict(plan.lines), "effect": plan.effect, "warnings": list(dict.fromkeys(plan.warnings))}
+        return {"plan": self._plans.keep(plan.start), **summary}
 
     def confirm(self, request: object) -> Raw:
         return self._plans.start(_Confirmed.read(request, "request").plan)
@@ -70,5 +70,5 @@ class Mutations:
         name = _Asked.read(request, "request").deed
         if name not in DEEDS:
             raise InvalidSpec(f"request.deed is {shown(name)}; there are: {', '.join(DEEDS)}")
-        deed = DEEDS[name].read(request, "request")
-        return deed, replace(self._cluster, namespace=deed.namespace)
+        mutation = DEEDS[name].read(request, "request")
+        return mutation, replace(self._cluster, namespace=mutation.namespace)

@@ -1,6 +1,6 @@
 """Keeps a summary of each of our objects in memory, and follows their changes with one watch for each kind.
 
-So the web UI never waits for the API server, and still shows the last known state while the API server is away.
+So the web UI never waits for the API server, and still shows the last known state while the API server is unreachable.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ WATCH_SECONDS = 10
 RETRY_SECONDS = 2
 FORBIDDEN_RETRY_SECONDS = 15
 FIRST_ITEMS = 50
-"""They are read by themselves at the start: a whole page of each kind takes seconds."""
+"""This many objects are read first, to show something quickly: a full page of each kind takes seconds."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,7 +75,7 @@ class Item:
     point: Point | None = None
     """The backup that it shows."""
     run: str = ""
-    """What the backups of one run have in common."""
+    """An identifier that the backups of one run share."""
     consistent: bool | None = None
     """None for a backup without hooks."""
     stored_bytes: int | None = None
@@ -87,28 +87,28 @@ class Item:
 
 
 def unix_time(value: object) -> float:
-    """Takes a time or its text; returns 0 for anything else."""
+    """Return the Unix time of a datetime or a timestamp string, and 0 for anything else."""
     found = value if isinstance(value, datetime) else time_of(value)
     return found.timestamp() if found else 0
 
 
 def item_of(raw: Raw) -> Item:
     raw["metadata"].pop("managedFields", None)
-    found = typed(raw)
-    metadata, ready = found.metadata, found.condition("Ready")
-    phase = found.status.phase if isinstance(found, Task) else None
-    is_backup = isinstance(found, VolumeBackup | RecoveryPoint)
+    resource = typed(raw)
+    metadata, ready = resource.metadata, resource.condition("Ready")
+    phase = resource.status.phase if isinstance(resource, Task) else None
+    is_backup = isinstance(resource, VolumeBackup | RecoveryPoint)
     is_good = is_backup and ready.status == "True" and not problems(raw)
     point = point_of(raw) if is_backup else None
     return Item(
         kind=raw["kind"],
         namespace=metadata.namespace,
         name=metadata.name,
-        phase="Deleting" if found.is_deleting else str(phase or "Pending"),
+        phase="Deleting" if resource.is_deleting else str(phase or "Pending"),
         ready=ready.status == "True",
         reason=ready.reason or "Pending",
         created_at=unix_time(metadata.creation_timestamp),
-        **_subject_of(found)._asdict(),
+        **_subject_of(resource)._asdict(),
         raw=None if is_good else raw,
         claim=claim_in(raw),
         point=point and lean(point),
@@ -117,7 +117,7 @@ def item_of(raw: Raw) -> Item:
 
 
 class _Subject(NamedTuple):
-    """The fields of an Item that each kind keeps in another place."""
+    """The fields of a `CachedObject` whose source differs from kind to kind."""
 
     ended_at: float = 0
     snapshot_at: float = 0
@@ -136,13 +136,13 @@ class _Subject(NamedTuple):
     missed_change: str = ""
 
 
-def _subject_of(found: Ours) -> _Subject:
-    match found:
+def _subject_of(resource: Ours) -> _Subject:
+    match resource:
         case VolumeBackup():
-            return _of_backup(found)
+            return _of_backup(resource)
         case VolumeRestore():
-            of_run, claim = _of_run(found.status), found.spec.target.persistent_volume_claim
-            return of_run._replace(volume_name=of_run.volume_name or (claim.name if claim else ""))
+            subject, pvc = _of_run(resource.status), resource.spec.target.persistent_volume_claim
+            return subject._replace(volume_name=subject.volume_name or (pvc.name if pvc else ""))
         case RecoveryPoint(spec=spec, status=status):
             return _Subject(
                 snapshot_at=unix_time(status.snapshot_time),
@@ -157,10 +157,10 @@ def _subject_of(found: Ours) -> _Subject:
                 locked_until=unix_time(status.locked_until),
             )
         case BankCheck():
-            ended_at = unix_time(found.status.completed_time)
-            return _Subject(ended_at, bank=found.spec.bank_ref.name, backup_id=found.spec.backup_id or "")
+            ended_at = unix_time(resource.status.completed_time)
+            return _Subject(ended_at, bank=resource.spec.bank_ref.name, backup_id=resource.spec.backup_id or "")
         case BackupBank():
-            return _Subject(site=found.spec.site)
+            return _Subject(site=resource.spec.site)
     return _Subject()
 
 
@@ -179,12 +179,12 @@ def _of_run(status: RunStatus) -> _Subject:
 
 
 def _of_backup(backup: VolumeBackup) -> _Subject:
-    """Its spec and its policy name the volume before its status does."""
-    found, wanted, child = _of_run(backup.status), backup.spec.source, child_of(backup.raw)
-    name = found.volume_name or backup.volume_name or or_empty(wanted.persistent_volume_claim, ClaimSource).name
-    return found._replace(
-        snapshot_at=child.point_at.timestamp() if child else found.snapshot_at,
-        volume_id=found.volume_id or (child.volume_id if child else ""),
+    """Return the fields of a backup. Until its status names the volume, use its spec and its policy's label."""
+    subject, source, child = _of_run(backup.status), backup.spec.source, child_of(backup.raw)
+    name = subject.volume_name or backup.volume_name or or_empty(source.persistent_volume_claim, ClaimSource).name
+    return subject._replace(
+        snapshot_at=child.point_at.timestamp() if child else subject.snapshot_at,
+        volume_id=subject.volume_id or (child.volume_id if child else ""),
         volume_name=name,
         bank=backup.spec.bank_ref.name,
         policy=backup.metadata.labels[POLICY_LABEL] if child else "",
@@ -214,7 +214,7 @@ class Collection(ListWatch):
         """False if the CRDs or the user's Role are older than this kind. The state then leaves it out."""
 
     def follow(self) -> None:
-        """Lists and watches until the process ends."""
+        """List and watch until the process ends."""
         self.run(threading.Event())
 
     def _list(self) -> str:
@@ -225,7 +225,7 @@ class Collection(ListWatch):
         return self._list_in(everywhere=False)
 
     def _list_in(self, *, everywhere: bool) -> str:
-        """The first list is visible while it grows, later ones when they are complete."""
+        """List all objects and return the resourceVersion. Only the first list is visible before it is complete."""
         self._path = collection_path(self.kind, None if everywhere else self._namespace)
         if not self.current_at and (first := self._api.get(f"{self._path}?limit={FIRST_ITEMS}")):
             self.items = {raw["metadata"]["uid"]: item_of(raw) for raw in first["items"]}
@@ -265,7 +265,7 @@ class Collection(ListWatch):
 
 
 class ObjectCache:
-    """All our kinds. With `everywhere` in all namespaces, if the user may list them there. Thread-safe."""
+    """Caches all our kinds; with `everywhere` in all namespaces, if the user may list them there. Thread-safe."""
 
     def __init__(self, cluster: Cluster, *, everywhere: bool) -> None:
         self._cluster = cluster
@@ -281,7 +281,7 @@ class ObjectCache:
         return [item for each in self._collections for item in each.items.copy().values()]
 
     def state(self) -> Raw:
-        """Says how complete and how current the items are."""
+        """Return how complete and how current the cache is."""
         served = [each for each in self._collections if each.is_served]
         allowed = [each for each in served if not isinstance(each.error, Forbidden)]
         failing = [(each.current_at, error) for each in allowed if (error := each.error)]

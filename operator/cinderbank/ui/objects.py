@@ -1,4 +1,4 @@
-"""What the web UI does to an object that exists: retry, cancel, delete. A plan holds for that very object, by its uid."""
+"""The mutations that retry, cancel or delete an object. A plan applies only to the object with the same uid."""
 
 from __future__ import annotations
 
@@ -87,20 +87,20 @@ class Cancel(_OfObject):
             _refuse(present, cancellation.cancel(cluster, present))
             return done(f"{title(raw)} is being canceled.")
 
-        is_swap = self.kind == VOLUME_RESTORE and ClaimRestore(raw).is_swap
+        is_rollback = self.kind == VOLUME_RESTORE and ClaimRestore(raw).is_swap
         warnings = (
             ["This stops its whole set. Unless a Pod has started on a new volume, the PVCs keep their old ones."]
-            if is_swap
+            if is_rollback
             else []
         )
         effect = "It stops, and the operator deletes what it has created in the cloud."
         return Plan(_about(raw) | {"Phase": item_of(raw).phase}, effect, start, warnings)
 
 
-def _refuse(raw: Raw, why: TooLate | None) -> None:
-    if why is TooLate.ENDED:
+def _refuse(raw: Raw, reason: TooLate | None) -> None:
+    if reason is TooLate.ENDED:
         raise InvalidSpec(f"{title(raw)} has finished, so it cannot be canceled any more")
-    if why is TooLate.SWAPPING:
+    if reason is TooLate.SWAPPING:
         raise InvalidSpec(
             f"{title(raw)} cannot be canceled any more, as Pods may use the new volumes. To undo it afterwards, run"
             f" `cinderbank rollback --undo {title(raw)} -n {raw['metadata']['namespace']}`"
@@ -123,7 +123,7 @@ class Delete(_OfObject):
         rows = [it for it in lists.rows["backups"] if field and (it["namespace"], it[field]) == key]
 
         def start() -> Raw:
-            with suppress(SourceGone):  # the answer to an earlier start was lost, or somebody else was faster
+            with suppress(SourceGone):  # the response to an earlier start was lost, or somebody else was faster
                 present = deletion.deletion_of(cluster, cluster.again(planned.raw))
                 if (present.effect, present.erases) != (planned.effect, planned.erases):
                     raise InvalidSpec(f"{title(raw)} has changed since this plan; show the plan again")
@@ -138,5 +138,7 @@ class Delete(_OfObject):
 def _last_backups(lists: Lists, rows: Sequence[Row]) -> Iterator[str]:
     for row in rows:
         counted = lists.volumes[row["namespace"], row["volumeID"]].counted
-        if {each["backupID"] for each in counted if not each["fault"]} == {row["backupID"]}:  # its copies go with it
+        if {each["backupID"] for each in counted if not each["fault"]} == {
+            row["backupID"]
+        }:  # its copies are deleted too
             yield "This is the only usable backup of the volume that the web UI knows of."

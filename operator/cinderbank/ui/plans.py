@@ -1,4 +1,4 @@
-"""The guards of everything that the page changes: the user's rights, a plan first, and one start for each plan."""
+"""The safeguards of every change in the web UI: a permission check, a plan first, and one start for each plan."""
 
 from __future__ import annotations
 
@@ -26,24 +26,24 @@ class Plan:
     """By label: a text, a time, or a list of these. The page leaves out what is empty."""
     effect: str
     start: Callable[[], Raw]
-    """Does it, and returns what `done` returns. After an error it may be called again, and then does nothing twice."""
+    """Executes the plan and returns a `done_response`. It may be called again after an error, and repeats no effect."""
     warnings: Sequence[str] = ()
 
 
 def done(text: str, view: str = "", search: str = "") -> Raw:
-    """What the page says after a start, and the list that it shows then."""
+    """Return the response to a confirmed plan: a message, and the list to show next."""
     return {"done": text, "view": view, "search": search}
 
 
 def started(runs: Sequence[Raw]) -> Raw:
-    """The answer after these backups or restores were created."""
+    """Return the response that reports the creation of these backups or restores."""
     search = runs[0]["metadata"]["name"] if len(runs) == 1 else ""
     return done(f"Created {format_names([title(each) for each in runs])}.", "activity", search)
 
 
 class Mutation(ApiModel):
-    """One thing that a user wants, as the browser has sent it. The fields of its form have defaults, as they are still
-    missing when the rights are checked."""
+    """A change that the browser requests. Its form fields have defaults, because they are still missing when the
+    required permissions (`rights`) are checked."""
 
     namespace: ObjectName
 
@@ -51,20 +51,20 @@ class Mutation(ApiModel):
         raise NotImplementedError
 
     def suggestions(self, cluster: Cluster, lists: Lists) -> Raw:
-        """Returns the first values of the form."""
+        """Return the initial values of the form."""
         return {}
 
     def plan(self, cluster: Cluster, lists: Lists) -> Plan | Problem:
-        """Leaves nothing behind. Raises InvalidSpec, SourceGone, and what KubeApi raises."""
+        """Plan the change, without lasting effects. Raises InvalidSpec, SourceGone, and what KubeApi raises."""
         raise NotImplementedError
 
 
 def refusal(cluster: Cluster, rights: Iterable[Right]) -> str:
-    """Names the first of these rights that the user lacks in the namespace; empty if there is none."""
+    """Return a message about the first of these permissions that the user lacks in the namespace; empty if none."""
     for verb, kind in rights:
-        right = {"group": GROUP, "resource": PLURALS[kind], "verb": verb, "namespace": cluster.namespace}
+        attributes = {"group": GROUP, "resource": PLURALS[kind], "verb": verb, "namespace": cluster.namespace}
         review = cluster.api.create(
-            "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews", {"spec": {"resourceAttributes": right}}
+            "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews", {"spec": {"resourceAttributes": attributes}}
         )
         if not review["status"]["allowed"]:
             return (
@@ -75,7 +75,7 @@ def refusal(cluster: Cluster, rights: Iterable[Right]) -> str:
 
 
 def suggested_credentials(cluster: Cluster, bank: str, backup: str) -> str:
-    """Returns those of this VolumeBackup, else the default ones; nothing if the user has to choose."""
+    """Return the cloud credentials of this VolumeBackup, else the default ones; empty if the user must choose."""
     with suppress(InvalidSpec, Forbidden):
         own = credentials_of(cluster.get(VOLUME_BACKUP, backup) or {})
         return own or credentials_text(cluster.credentials(cluster.bank(bank)))
@@ -96,16 +96,16 @@ class Plans:
         self._kept: dict[str, _Kept] = {}
 
     def keep(self, start: Callable[[], Raw], plan_id: str = "") -> str:
-        """Returns the id that the start needs; by default a random one."""
+        """Store a plan's start function, and return the plan's ID, which is random by default."""
         plan_id = plan_id or secrets.token_hex(16)
         self._kept[plan_id] = _Kept(start)
         return plan_id
 
     def start(self, plan_id: str) -> Raw:
-        """Once a start has succeeded, each further one only repeats its answer. Raises InvalidSpec for an unknown id."""
-        if (kept := self._kept.get(plan_id)) is None:
+        """Execute a plan. After a success, only repeat its response. Raises InvalidSpec for an unknown ID."""
+        if (plan := self._kept.get(plan_id)) is None:
             raise InvalidSpec(f"there is no plan {plan_id!r}; show the plan first")
-        with kept.lock:
-            if kept.answer is None:
-                kept.answer = kept.start()
-            return kept.answer
+        with plan.lock:
+            if plan.answer is None:
+                plan.answer = plan.start()
+            return plan.answer

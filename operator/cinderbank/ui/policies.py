@@ -1,4 +1,4 @@
-"""What the web UI does to an existing policy: run it now, suspend it, resume it, edit it."""
+"""The mutations of an existing policy: run now, suspend, resume and edit."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ def _plan(
     def start() -> Raw:
         try:
             change_policy(cluster, raw, spec)
-        except Conflict as error:  # to repeat this plan is of no use
+        except Conflict as error:  # retrying this plan cannot succeed
             raise InvalidSpec(f"{error.message}. {_OPEN_AGAIN}") from None
         return done(f"{verb} {title(raw)}.")
 
@@ -59,7 +59,7 @@ def _lines(spec: Raw) -> dict[str, str]:
 
 
 def shown_runs(spec: Raw) -> list[str]:
-    """Raises InvalidSpec for a spec with which the policy would not work."""
+    """Format the times of a policy's next runs. Raises InvalidSpec if the spec would not work."""
     runs = [f"{each:%a %d %b %Y, %H:%M %Z}" for each in next_runs(spec, datetime.now(UTC))]
     return ["none while it is suspended"] if spec.get("suspend") else runs
 
@@ -104,7 +104,7 @@ class Resume(_OfPolicy):
 
 class Edit(_OfPolicy):
     version: str = ""
-    """Of the policy that the form was filled from."""
+    """The version of the policy from which the form was filled."""
     form: dict[str, str] = Field(default_factory=dict)
 
     def suggestions(self, cluster: Cluster, lists: Lists) -> Raw:
@@ -125,17 +125,17 @@ class Edit(_OfPolicy):
         return _plan(cluster, raw, spec, lines | {"Next runs": runs}, effect, "Changed", self._deletions(cluster, spec))
 
     def _deletions(self, cluster: Cluster, spec: Raw) -> Iterator[str]:
-        """An estimate: only the operator knows which volumes are selected, and which backups the bank still has."""
-        read = VolumeBackupPolicySpec.read(spec, "spec")
-        if read.retention.dry_run:
+        """Estimate what the new retention deletes. Only the operator knows the selected volumes and stored backups."""
+        parsed = VolumeBackupPolicySpec.read(spec, "spec")
+        if parsed.retention.dry_run:
             return
         children = list(filter(None, map(child_of, cluster.all(VOLUME_BACKUP, f"{POLICY_LABEL}={self.name}"))))
-        rules = replace(read.retention.to_domain(), prunes_adopted=read.retention.adopt == "Prune")
-        zone, lines = read.to_rules("").timetable.zone, {each.volume_id: each.volume_id for each in children}
-        verdicts = judge(rules, children, zone, needed=needed_together(rules, children, zone, lines))
+        rules = replace(parsed.retention.to_domain(), prunes_adopted=parsed.retention.adopt == "Prune")
+        zone, lineages = parsed.to_rules("").timetable.zone, {each.volume_id: each.volume_id for each in children}
+        verdicts = judge(rules, children, zone, needed=needed_together(rules, children, zone, lineages))
         good = [each for each in verdicts if each.child.state is ChildState.GOOD]
-        if going := sum(not each.kept or Why.DELETES_LIMITED in each.why for each in good):
-            yield f"About {going} of the {len(good)} backups of this policy will be deleted from the bank."
+        if deleted := sum(not each.kept or Why.DELETES_LIMITED in each.why for each in good):
+            yield f"About {deleted} of the {len(good)} backups of this policy will be deleted from the bank."
 
 
 def _version(raw: Raw) -> str:

@@ -20,7 +20,7 @@ LONGEST_FIELD = 1000
 
 
 def _count(text: str) -> int | str:
-    """The validation of the spec reports a text that is no number."""
+    """Return the number in `text`, or else the text itself, which the validation of the spec then reports."""
     return int(text) if re.fullmatch("[0-9]{1,9}", text) else text
 
 
@@ -41,16 +41,16 @@ _FIELDS: Mapping[str, tuple[str, Callable[[str], object]]] = {
     "volumeNames": ("selector.volumeNames", _names),
     "volumeIDs": ("selector.volumeIDs", _names),
 }
-"""The path of each field in the spec, and what reads its text."""
+"""The path of each field in the spec, and the parser of its text."""
 
 
 def form_of(spec: Raw) -> dict[str, str]:
-    """Leaves out a field whose value would not survive as text, such as a volume name with a comma."""
+    """Return the form's texts for a spec. Omit values that would not parse back, such as a volume name with a comma."""
     form = {}
-    for name, (path, read) in _FIELDS.items():
+    for name, (path, parse) in _FIELDS.items():
         text = _text(value := at(spec, path))
         with suppress(InvalidSpec):
-            survives = not text or (read(text) == value and text.isprintable() and len(text) <= LONGEST_FIELD)
+            survives = not text or (parse(text) == value and text.isprintable() and len(text) <= LONGEST_FIELD)
             if survives and not (path.startswith("selector.") and "group" in spec):
                 form[name] = text
     return form
@@ -63,7 +63,7 @@ def _text(value: Any) -> str:
 
 
 def with_form(spec: Raw, form: Mapping[str, str]) -> Raw:
-    """Changes only the fields whose text differs from that of `form_of`. An empty one is unset. Raises InvalidSpec."""
+    """Return the spec with the fields applied that differ from `form_of`. An empty one is unset. Raises InvalidSpec."""
     before = form_of(spec)
     if unknown := form.keys() - before.keys():
         raise InvalidSpec(f"request.form has the field {shown(min(unknown))}; there are: {', '.join(before)}")
@@ -71,10 +71,10 @@ def with_form(spec: Raw, form: Mapping[str, str]) -> Raw:
     if "schedule" in changed:
         spec = with_schedule(spec, changed["schedule"])
     for name, text in changed.items():
-        path, read = _FIELDS[name]
+        path, parse = _FIELDS[name]
         spec = merged(spec, _nested(path, None))  # old labels must not be merged with the new ones
         if text:
-            spec = merged(spec, _nested(path, read(text)))
+            spec = merged(spec, _nested(path, parse(text)))
     if "selector" in spec and not any(value for field, value in spec["selector"].items() if field != "exclude"):
         raise InvalidSpec("the policy would select nothing; give PVC labels, volume names or volume IDs")
     return spec

@@ -1,4 +1,4 @@
-"""What the page does to protect a volume: one backup now, or a policy."""
+"""The mutations that protect a volume: one backup now, or a new policy."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ class _OfVolume(Mutation):
     credentials: str = ""
 
     def suggestions(self, cluster: Cluster, lists: Lists) -> Raw:
-        """The volume may be in another project than the default one. The object that knows it has the right one."""
+        """Suggest bank and credentials, if possible from an object of this volume: its project may be another."""
         bank, credentials = self.bank, ""
         with suppress(InvalidSpec, Forbidden):  # the user has to fill them in
             known_by = self.known(lists).known_by
@@ -48,7 +48,7 @@ class _OfVolume(Mutation):
 
     @property
     def volume_id(self) -> str:
-        """Empty if the user has typed a name."""
+        """The volume's ID; empty if the user has typed a name."""
         return self.volume.lower() if is_uuid(self.volume.lower()) else ""
 
     def known(self, lists: Lists) -> Volume:
@@ -58,7 +58,7 @@ class _OfVolume(Mutation):
         return self.known(lists).name or self.volume
 
     def checked_lines(self, cluster: Cluster, lists: Lists) -> dict[str, object]:
-        """Raises InvalidSpec unless the form names a volume, and a bank that takes backups."""
+        """Return the plan's common lines. Raises InvalidSpec unless the form names a volume and a writable bank."""
         if not self.volume:
             raise InvalidSpec("request.volume is empty; give the name or ID of a Cinder volume")
         if cluster.get(BACKUP_BANK, self.bank) is None:
@@ -76,16 +76,18 @@ class _OfVolume(Mutation):
 
 
 def _cloud(cluster: Cluster, credentials: str) -> str:
-    """Cloud, project and region of the newest of some backups with these credentials. The page reads no Secret."""
+    """Return cloud, project and region from an earlier backup with these credentials, without reading the Secret."""
     with suppress(Forbidden):
-        some = (
+        backups = (
             VolumeBackup(raw)
             for raw in islice(cluster.all(VOLUME_BACKUP), LIST_CHUNK)
             if credentials_of(raw) == credentials
         )
-        told = [(each.metadata.creation_timestamp or EPOCH, each.status.cloud) for each in some if each.status.cloud]
-        if told:
-            return f"{max(told)[1]}, as of an earlier backup"
+        clouds = [
+            (each.metadata.creation_timestamp or EPOCH, each.status.cloud) for each in backups if each.status.cloud
+        ]
+        if clouds:
+            return f"{max(clouds)[1]}, as of an earlier backup"
     return "not known before the first backup"
 
 
@@ -145,20 +147,20 @@ class Protect(_OfVolume):
         spec |= {"rpo": rpo} if (rpo := usual_rpo(spec)) else {}
         spec |= {"trigger": "first"} if self.at_once else {}
         runs = shown_runs(spec)
-        taken = InvalidSpec(f"namespace {self.namespace} has a policy {name!r} already; choose another name")
+        exists_error = InvalidSpec(f"namespace {self.namespace} has a policy {name!r} already; choose another name")
         if cluster.get(VOLUME_BACKUP_POLICY, name):
-            raise taken
+            raise exists_error
 
         def start() -> Raw:
-            made = create_once(cluster, policy_body(name, spec))
-            if VolumeBackupPolicySpec.read(made["spec"], "spec") != VolumeBackupPolicySpec.read(spec, "spec"):
-                raise taken
-            return done(f"Created {title(made)}.", "policies")
+            created = create_once(cluster, policy_body(name, spec))
+            if VolumeBackupPolicySpec.read(created["spec"], "spec") != VolumeBackupPolicySpec.read(spec, "spec"):
+                raise exists_error
+            return done(f"Created {title(created)}.", "policies")
 
         kept = ", ".join(f"{count} {period.lower()}" for period, count in counts.items() if count)
-        named = self.known(lists).cinder_name or self.volume
+        volume_name = self.known(lists).cinder_name or self.volume
         lines = {"Policy": name, **lines} | {
-            "Selects": f"each volume named {named}" if "volumeNames" in selector else "the volume with this ID",
+            "Selects": f"each volume named {volume_name}" if "volumeNames" in selector else "the volume with this ID",
             "Schedule": schedule_in_words(self.schedule),
             "Next runs": ["now"] * self.at_once + runs,
             "Keeps": kept or "all backups",
@@ -168,14 +170,14 @@ class Protect(_OfVolume):
         return Plan(lines, effect, start, [*self.doubts(lists), *self._warnings(lists)])
 
     def _selector(self, lists: Lists) -> Raw:
-        """A name also selects the restored volume that takes it over. So the id is used only if the name could mean
-        another volume, or is not known exactly."""
+        """Return a selector by name, which also matches a restored volume that takes over the name. Use the ID only if
+        the name is ambiguous or not known exactly."""
         name = self.known(lists).cinder_name
         namesakes = sum(
             key[0] == self.namespace and name in (it.name, it.cinder_name) for key, it in lists.volumes.items()
         )
-        is_clear = name and namesakes == 1 and not is_uuid(name.lower())
-        return selector_of([name if is_clear else self.volume], are_patterns=False)
+        is_unique = name and namesakes == 1 and not is_uuid(name.lower())
+        return selector_of([name if is_unique else self.volume], are_patterns=False)
 
     def _warnings(self, lists: Lists) -> Iterator[str]:
         volume = self.known(lists)

@@ -29,37 +29,37 @@ class RollBack(Mutation):
     backup_id: str
     credentials: str = ""
     others: str = ""
-    """More claims, with spaces or commas between them."""
+    """More PVCs, with spaces or commas between them."""
 
     def rights(self) -> Sequence[Right]:
         return [("create", VOLUME_RESTORE), ("delete", VOLUME_RESTORE)]  # the plan deletes its dry runs
 
     def suggestions(self, cluster: Cluster, lists: Lists) -> Raw:
-        """Volumes that a hook has frozen together need each other."""
+        """Suggest the credentials, and the other PVCs of a run with hooks: volumes frozen together need each other."""
         row = self._row(lists)
         others = sorted(self._run(lists, row).keys() - {self._claim(row)}) if row["consistent"] is not None else []
         return {"credentials": suggested_credentials(cluster, self.bank, row["name"]), "others": " ".join(others)}
 
     def plan(self, cluster: Cluster, lists: Lists) -> Plan | Problem:
         row = self._row(lists)
-        claims = list(dict.fromkeys((self._claim(row), *self.others.replace(",", " ").split())))
-        if len(claims) > MOST_MEMBERS:
-            raise InvalidSpec(f"{len(claims)} PVCs are selected, but one rollback supports at most {MOST_MEMBERS}")
+        pvcs = list(dict.fromkeys((self._claim(row), *self.others.replace(",", " ").split())))
+        if len(pvcs) > MOST_MEMBERS:
+            raise InvalidSpec(f"{len(pvcs)} PVCs are selected, but one rollback supports at most {MOST_MEMBERS}")
         run = self._run(lists, row)
         newer = lists.warnings.get((self.namespace, self.bank, self.site, self.backup_id), ())
-        plan = plan_rollback_to_backup(cluster, self.backup_id, {it: self._spec(row, it, run) for it in claims}, newer)
-        for claim, problem in plan.problems.items():
-            return replace(problem, message=f"PVC {claim}: {problem.message}")
-        first = plan.objects[claims[0]]
+        plan = plan_rollback_to_backup(cluster, self.backup_id, {it: self._spec(row, it, run) for it in pvcs}, newer)
+        for pvc, problem in plan.problems.items():
+            return replace(problem, message=f"PVC {pvc}: {problem.message}")
+        first = plan.objects[pvcs[0]]
 
         def start() -> Raw:
-            require_still_free(cluster, claims, first)
+            require_still_free(cluster, pvcs, first)
             return started(list(start_plan(cluster, plan)))
 
         lines = {
             "PVCs": [
-                f"{claim}, now on {ClaimRestore(raw).target.old_volume or 'no volume'}"
-                for claim, raw in plan.objects.items()
+                f"{pvc}, now on {ClaimRestore(raw).target.old_volume or 'no volume'}"
+                for pvc, raw in plan.objects.items()
             ],
             "Cloud": plan.rows[0]["cloud"],
             "Data as of": plan.rows[0]["snapshotAt"],
@@ -67,12 +67,12 @@ class RollBack(Mutation):
             "Pods that restart": format_names(plan.pods or ()) or "none",
             "To undo": f"cinderbank rollback --undo {title(first)} -n {self.namespace}",
         }
-        left = sorted(run.keys() - claims)
+        omitted = sorted(run.keys() - pvcs)
         effect = (
             "The data is restored while the Pods run. Then they restart on the new volumes. The old ones are retained."
             " The first backup of a new volume is a full backup."
         )
-        return Plan(lines, effect, start, list(_warnings(plan.dry_runs, left)))
+        return Plan(lines, effect, start, list(_warnings(plan.dry_runs, omitted)))
 
     def _row(self, lists: Lists) -> Row:
         wanted = self.namespace, self.bank, self.site, self.backup_id
@@ -86,30 +86,30 @@ class RollBack(Mutation):
         raise SourceGone(f"bank {self.namespace}/{self.bank} shows no backup {self.backup_id!r} of site {self.site!r}")
 
     def _claim(self, row: Row) -> str:
-        """Empty unless the backup is of a claim of this namespace."""
+        """Return the name of the backup's PVC; empty unless that is in this namespace."""
         namespace, _, name = str(row["claim"]).partition("/")
         return name if namespace == self.namespace else ""
 
     def _run(self, lists: Lists, row: Row) -> dict[str, Row]:
-        """The backups of PVCs that the web UI knows of this backup's run, by PVC."""
+        """Return the known PVC backups in the same run as `row`, by PVC name."""
         fields = "namespace", "bank", "site", "run"
         same = (it for it in lists.rows["backups"] if row["run"] and all(it[each] == row[each] for each in fields))
-        return {claim: each for each in (*same, row) if (claim := self._claim(each))}
+        return {pvc: each for each in (*same, row) if (pvc := self._claim(each))}
 
-    def _spec(self, row: Row, claim: str, run: Mapping[str, Row]) -> Raw:
-        if claim in run and not run[claim]["fault"]:
-            source: Raw = {"backupID": run[claim]["backupID"], "site": self.site}
+    def _spec(self, row: Row, pvc: str, run: Mapping[str, Row]) -> Raw:
+        if pvc in run and not run[pvc]["fault"]:
+            source: Raw = {"backupID": run[pvc]["backupID"], "site": self.site}
         else:  # the catalog may leave it out
-            tags = {CLAIM_NAMESPACE_TAG: self.namespace, CLAIM_NAME_TAG: claim}
+            tags = {CLAIM_NAMESPACE_TAG: self.namespace, CLAIM_NAME_TAG: pvc}
             until = datetime.fromtimestamp(row["time"], UTC) + SAME_RUN
             source = {"selector": {"site": self.site, "tags": tags, "asOf": until.isoformat()}}
         bank = {"bankRef": {"name": self.bank}, **source}
         return {"source": {"bank": bank}, "cloudCredentialsRef": credentials_named(self.credentials)}
 
 
-def _warnings(plans: Sequence[Planned], left: Sequence[str]) -> Iterator[str]:
+def _warnings(plans: Sequence[Planned], omitted: Sequence[str]) -> Iterator[str]:
     for each in plans:
         yield from each.warnings
     yield from filter(None, [quota_warning(plans)])
-    if left:
-        yield f"The same run has backed up other PVCs, which keep their current data: {format_names(left)}."
+    if omitted:
+        yield f"The same run has backed up other PVCs, which keep their current data: {format_names(omitted)}."

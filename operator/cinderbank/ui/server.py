@@ -1,10 +1,10 @@
-"""Serves the page on the loopback address, to the one who has started the command.
+"""Serves the page on the loopback address, only to the user who has started the command.
 
 | against | defence |
 |---|---|
 | other users of the machine | Each action needs a token. A browser gets it for the code in the printed link. |
 | a link that was seen in `ps` or a history | A code works once. |
-| other servers on localhost | The token is no cookie: browsers send cookies to every port of a host. |
+| other servers on localhost | The token is not a cookie: browsers send cookies to every port of a host. |
 | other web pages | Host must be a loopback name (DNS rebinding), and Origin this page. No CORS, no frames. |
 | the address of a download in a history | It has a ticket that works once and briefly, never the token. |
 | hostile files | They are attachments without a type, which a browser does not show. |
@@ -55,12 +55,12 @@ PAUSE_SECONDS = 600
 """How long a browser may pause a download, which holds the virtual machine."""
 
 _LOOPBACK = re.compile(r"(127\.0\.0\.1|localhost|\[::1\])(:[0-9]+)?")
-"""With any port: an SSH tunnel may begin at another one."""
+"""Any port is accepted, because an SSH tunnel may listen on another one."""
 
 
 class Server(ThreadingTCPServer):  # HTTPServer would wait for DNS at its start
-    """Answers POST /api/NAME with the action of that name, and GET /download/TICKET. `announce` gets a link at once, and a
-    new one whenever a link was used. Raises InvalidSpec if the port cannot be used."""
+    """Serves POST /api/NAME with the action of that name, and GET /download/TICKET. `announce` gets a link at once, and
+    a new one whenever a link was used. Raises InvalidSpec if the port cannot be used."""
 
     allow_reuse_address = daemon_threads = True
     request_queue_size = 64
@@ -88,7 +88,7 @@ class Server(ThreadingTCPServer):  # HTTPServer would wait for DNS at its start
         self._announce(f"http://127.0.0.1:{self.server_address[1]}/#code={self._code}")
 
     def redeem(self, code: bytes) -> bool:
-        """True if this is the code of the newest link, which then becomes invalid."""
+        """Return True if this is the code of the newest link, which then becomes invalid."""
         with self._lock:
             is_valid = secrets.compare_digest(code, self._code.encode())
             if is_valid:
@@ -105,7 +105,7 @@ class _Handler(BaseHTTPRequestHandler):
             super().handle()
 
     def log_message(self, format: str, *args: Any) -> None:
-        """Anybody can send requests, and must not be able to write to the terminal."""
+        """Log nothing: anybody can send requests, and must not be able to write to the terminal."""
 
     def do_GET(self) -> None:
         if not self._is_local():
@@ -118,15 +118,15 @@ class _Handler(BaseHTTPRequestHandler):
             self._send(404, "text/plain", b"There is no such page.")
 
     def do_POST(self) -> None:
-        status, answer = self._act()
-        self._send(status, "application/json", json.dumps(_shown(answer)).encode())
+        status, response = self._act()
+        self._send(status, "application/json", json.dumps(_shown(response)).encode())
 
     def _download(self, ticket: str) -> None:
-        """After an error the body has no end, so that the browser reports a failure."""
+        """Stream a download. After an error, leave the body incomplete, so that the browser reports a failure."""
         has_begun = False
         try:
             with self.server.downloads.redeemed(ticket) as (download, pieces):
-                first = next(pieces, b"")  # an empty file has no end that could be left out
+                first = next(pieces, b"")  # fail before the headers: an empty body cannot be truncated
                 self.protocol_version, has_begun = "HTTP/1.1", True  # 1.0 has no chunks
                 self.connection.settimeout(PAUSE_SECONDS)
                 self._begin(200, download.headers() | {"Connection": "close"})
@@ -168,15 +168,15 @@ class _Handler(BaseHTTPRequestHandler):
         self._begin(status, {"Content-Type": f"{media_type}; charset=utf-8", "Content-Length": str(len(body))})
         self.wfile.write(body)
 
-    def _begin(self, status: int, content: dict[str, str]) -> None:
+    def _begin(self, status: int, headers: dict[str, str]) -> None:
         self.send_response(status)
-        for name, value in (HEADERS | content).items():
+        for name, value in (HEADERS | headers).items():
             self.send_header(name, value)
         self.end_headers()
 
 
 def _shown(value: object) -> object:
-    """Shortens all texts and replaces invisible characters, with which one name could look like another."""
+    """Prepare a value for JSON. Truncate texts, and replace invisible characters, which could disguise a name."""
     match value:
         case str() if len(value) > LONGEST_TEXT or not value.isprintable():
             return shown_text(value.replace("\n", " "), LONGEST_TEXT)

@@ -16,14 +16,14 @@ from cinderbank.runs.transport.ceph import ENCRYPTED, GiveUpCeph, after_job, cep
 
 NAME = Transport.CEPH
 _FOREIGN_SNAPSHOT = "the Ceph transport reads only snapshots that the backup has created, not spec.source.snapshotID"
-"""The role `reader` can see a snapshot, but must not get its data. Creating one proves more."""
+"""The role `reader` can see a snapshot, but must not get its data. Creating a snapshot proves write access."""
 _HAS_VOLUME = "the backup has begun with another transport"
 
 
 @dataclass(frozen=True, slots=True)
 class DistrustStamps(Step):
-    """Remember that a change was missed, so that the next attempt reads everything. The intent of the attempt that
-    has found it is marked as done: the same failure of a later attempt ends the backup."""
+    """Record that the stamps missed a change, so that the next attempt reads the whole volume. Marking this attempt's
+    intent as done distinguishes it from later attempts, in which the same failure ends the backup."""
 
     message: str
 
@@ -45,7 +45,7 @@ def _obstacle(o: BackupObserved) -> str:
 
 
 def observe_for_job(seen: BackupObserved, context: TickContext) -> BackupObserved:
-    """Adds the keys and the snapshots that they may be used for, if a job has yet to start."""
+    """Add the Ceph keys and the IDs of the snapshots that they may be used for, if a job has yet to start."""
     if not isinstance(seen.transfer, JobAbsent) or (seen.bank is not None and seen.bank.manifest):
         return seen
     seen = observe(seen, context)
@@ -57,7 +57,7 @@ def observe_for_job(seen: BackupObserved, context: TickContext) -> BackupObserve
 
 
 def job_has_snapshot(o: BackupObserved) -> bool:
-    """True if Cinder need not be asked for the snapshot, because the job notices if it is deleted."""
+    """Return True if a Ceph job uses the snapshot. The job notices a deletion, so Cinder need not be polled."""
     has_job = o.memory.transport is NAME and not isinstance(o.transfer, JobAbsent)
     return has_job and o.memory.snapshot_taken_at is not None
 

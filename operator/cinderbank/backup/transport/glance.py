@@ -26,7 +26,7 @@ NAME = Transport.GLANCE
 
 
 def observe(seen: BackupObserved, context: TickContext) -> BackupObserved:
-    """Adds the volume's last backup, if the image format depends on it."""
+    """Add the volume's last backup, if the image format depends on it."""
     source = known(seen.memory.source)
     if seen.can_attach or source.encrypted or not seen.request.transport.allows_any_format:
         return seen
@@ -56,15 +56,15 @@ def clean_up(o: BackupObserved) -> Step | None:
 
 
 def read_image(o: BackupObserved) -> Step | None:
-    """Starts the job once the image is active. None if there is no image."""
+    """Return the next step towards a job that reads the image, or None if there is no image."""
     image = finished_image(o, _upload(o), o.images)
     if not isinstance(image, ImageFacts):
         return image
     if step := missing_manifest(o) or not_the_volume(o, _upload(o), image, known(o.memory.size_bytes)):
         return step
     if known(o.memory.source).encryption is not None and image.encryption_key_id is None:
-        lost = f"image {image.id} of the encrypted volume names no key, so the backup could not be decrypted"
-        raise SourceGone(lost, reason="EncryptionKeyNotFound")
+        message = f"image {image.id} of the encrypted volume names no key, so the backup could not be decrypted"
+        raise SourceGone(message, reason="EncryptionKeyNotFound")
     return StartTransfer(image)
 
 

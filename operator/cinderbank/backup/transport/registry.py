@@ -13,10 +13,10 @@ from cinderbank.runs.transport.interface import RunTransport
 
 class BackupTransport(RunTransport[BackupObserved], Protocol):
     def choose(self, o: BackupObserved) -> TransportChoice | None:
-        """None leaves the backup to the next transport. Raises if this one is required and cannot be used."""
+        """Choose this transport, or return None to try the next. Raise if it is required but unusable."""
 
     def check_job(self, o: BackupObserved) -> Step | None:
-        """What follows if the job cannot open the data. None leaves the job to `transfer_step`."""
+        """Return the step for a job that cannot open the data, or None to leave the job to `transfer_step`."""
 
 
 TRANSPORTS: tuple[BackupTransport, ...] = (ceph, device, glance)

@@ -1,14 +1,14 @@
-"""Proves that a bank has no backup of a claim, or says why that is in doubt.
+"""Proves that a bank has no backup of a PVC, or reports why that is in doubt.
 
-Only a manifest names a claim. These are read, at every site:
+Only a manifest names a PVC. These manifests are read, at every site:
 
-- those of sessions that have neither a seal nor a tombstone: the seal may be lost;
+- those of sessions that have neither a commit record nor a tombstone: the commit record may be lost;
 - the oldest and the newest of each volume;
-- all of a volume whose oldest and newest name different claims;
-- all others, if they are at most MOST_BETWEEN.
+- all of a volume whose oldest and newest name different PVCs;
+- all others, if they are at most `MAX_MIDDLE_MANIFESTS`.
 
-So in a larger bank a volume that has the same claim, or none, in its oldest and its newest backup counts as having had
-no other in between. To know better, every manifest of the bank would have to be read.
+So in a larger bank a volume that has the same PVC, or none, in its oldest and its newest backup counts as having had
+no other in between. To be certain, every manifest of the bank would have to be read.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ from cinderbank.facts import VolumeId
 
 MOST_BETWEEN = 2_000
 MOST_OF_MOVED = 20_000
-"""The maximum number of manifests that are read of volumes that have changed their claim."""
+"""Limit for the manifests that are read of volumes that have moved between PVCs."""
 READERS = 16
 
 Claim = tuple[str, str]
@@ -46,7 +46,7 @@ class _DoubtError(Exception):
 
 @dataclass(frozen=True)
 class Absence:
-    """One attempt at the proof. `read` returns what a manifest says, and raises if it cannot be read."""
+    """One attempt to prove that the PVC `claim` has no backup. `read` reads a manifest, and raises if it cannot."""
 
     store: ObjectStore
     claim: Claim
@@ -54,9 +54,9 @@ class Absence:
     now: datetime
 
     def doubt(self) -> str:
-        """Empty if the bank has no backup of the claim. Raises what the store raises when the store itself fails."""
+        """Return why the PVC may have a backup, or "" if it has none. Failures of the store itself are raised."""
         try:
-            self._prove([shelf for site in state.sites(self.store) for shelf in self._sealed(site)])
+            self._prove([volume for site in state.sites(self.store) for volume in self._sealed(site)])
         except _DoubtError as doubt:
             return str(doubt)
         except TooManyError as error:
@@ -66,13 +66,13 @@ class Absence:
         return ""
 
     def _sealed(self, site: str) -> Iterable[VolumeListing]:
-        """The backups of a site, after a look at what it has without a seal."""
-        # In the order in which a session writes: one that ends meanwhile is seen as running, or as sealed or deleted.
+        """Return the committed backups of a site by volume, after checking that no uncommitted one names the PVC."""
+        # List in the order of a session's writes, so one that ends meanwhile is seen as running, committed or deleted.
         stored = list(_stored(self.store, site))
         running = volume_listing.running(self.store, site)
         found = volume_listing.of_site(self.store, site, self.now)
 
-        def unsealed() -> Iterator[SealKey]:
+        def uncommitted_keys() -> Iterator[SealKey]:
             for volume_id, ids in stored:
                 for backup_id in sorted(set(ids).difference(found.shelf(volume_id).ids)):
                     key = SealKey(site, backup_id, volume_id)
@@ -81,7 +81,7 @@ class Absence:
                     ):
                         yield key
 
-        self._look_at(dict.fromkeys(unsealed()))
+        self._look_at(dict.fromkeys(uncommitted_keys()))
         return found.volumes.values()
 
     def _prove(self, volumes: list[VolumeListing]) -> None:
@@ -90,39 +90,40 @@ class Absence:
         newest = self._look_at(each.key(len(each.ids) - 1) for each in several)
         oldest = self._look_at(each.key(0) for each in several)
         moved, steady = list[VolumeListing](), list[VolumeListing]()
-        for shelf, first, last in zip(several, oldest, newest, strict=True):
-            (steady if first is not None and first == last else moved).append(shelf)
+        for volume, first, last in zip(several, oldest, newest, strict=True):
+            (steady if first is not None and first == last else moved).append(volume)
         if (count := _count_between(moved)) > MOST_OF_MOVED:
             raise _DoubtError(
                 f"volumes such as {moved[0].volume_id} (site {moved[0].site}) have moved between PVCs, and have"
                 f" {count} more backups; at most {MOST_OF_MOVED} are read"
             )
         rest = moved + steady if _count_between(steady) <= MOST_BETWEEN else moved
-        self._look_at(each.key(place) for each in rest for place in range(1, len(each.ids) - 1))
+        self._look_at(each.key(index) for each in rest for index in range(1, len(each.ids) - 1))
 
     def _look_at(self, keys: Iterable[SealKey]) -> list[tuple[Claim | None, ...] | None]:
         return for_each(self._claims, keys, READERS)
 
     def _claims(self, key: SealKey) -> tuple[Claim | None, ...] | None:
-        """The claim of a backup, and the one that its volume was created for. None if it is no backup."""
+        """Return the PVC of a backup and the one its volume was created for. Raise `_DoubtError` if either may be the
+        wanted PVC, unless the backup is void or deleted: then return None."""
         try:
             point = self.read(key)
             if self.claim not in point.claims:
                 return point.claims
             verb = "belongs" if point.claim == self.claim else "is of a volume that once belonged"
-            why = f"{point}, {verb} to PVC {'/'.join(self.claim)}"
+            doubt = f"{point}, {verb} to PVC {'/'.join(self.claim)}"
         except CinderbankError as error:
             if state.is_of_store(error):
                 raise
-            why = (
+            doubt = (
                 f"backup {key.backup_id} of volume {key.volume_id} (site {key.site}) may belong to this PVC, and"
                 f" cannot be read ({error.reason}): {error.message[:500]}"
             )
-        seal = state.seal_state(self.store, key)
-        if seal == SEAL_VOID or state.has_tomb(self.store, *key.session):
+        commit = state.seal_state(self.store, key)
+        if commit == SEAL_VOID or state.has_tomb(self.store, *key.session):
             return None
         raise _DoubtError(
-            why if seal else f"{why}. It has no commit record: it is still being written, or the record is lost"
+            doubt if commit else f"{doubt}. It has no commit record: it is still being written, or the record is lost"
         )
 
 
@@ -131,8 +132,10 @@ def _count_between(volumes: Iterable[VolumeListing]) -> int:
 
 
 def _stored(store: ObjectStore, site: str) -> Iterator[tuple[VolumeId, Ids]]:
-    """The sessions that have a manifest or an index part, by volume. A volume comes once for each of the two copies."""
-    prefixes = [place + digit for place in redundancy.both(layout.backups_prefix(site)) for digit in "0123456789abcdef"]
+    """Yield the sessions that have a manifest or an index part, by volume, once for each of the two copies."""
+    prefixes = [
+        folder + digit for folder in redundancy.both(layout.backups_prefix(site)) for digit in "0123456789abcdef"
+    ]
     with closing(run_parallel((partial(_stored_below, store, each) for each in prefixes), READERS)) as listing:
         for found in map(Future.result, listing):
             yield from found.items()

@@ -12,24 +12,24 @@ MOST_SHOWN = 4
 
 
 def described(rivals: Sequence[Holder], kind: str) -> str:
-    """Says when these related holders diverged, and which of them has changed since."""
+    """Describe when these related volumes or servers diverged, and which of them have changed since."""
     rivals = sorted(rivals, key=lambda each: each.last_at, reverse=True)
     shown = rivals[:MOST_SHOWN]
-    parted_at, base = _fork(shown)
+    forked_at, base = _fork(shown)
     by_owner = options(rivals).startswith("--tag")
     places = [f"{each.site} (--tag {each.owners[0]})" if by_owner else each.site for each in shown]
-    lines = "; ".join(
-        f"{'restored ' * each.is_restored}{kind} {each.id} at {place} {_change(each, base, parted_at)} (last backup"
+    details = "; ".join(
+        f"{'restored ' * each.is_restored}{kind} {each.id} at {place} {_change(each, base, forked_at)} (last backup"
         f" {_shown(each.last_at)})"
         for each, place in zip(shown, places, strict=True)
     )
     since = f"Compared with the backup of {_shown(base.at)}" if base else "No earlier backup is known"
     more = f"; and {len(rivals) - len(shown)} more" if len(rivals) > len(shown) else ""
-    return f"They diverged with a restore at {_shown(parted_at)}. {since}: {lines}{more}"
+    return f"They diverged with a restore at {_shown(forked_at)}. {since}: {details}{more}"
 
 
 def options(rivals: Sequence[Holder]) -> str:
-    """The options of `cinderbank restore` that choose among them. Empty if only an id does."""
+    """Return the options of `cinderbank restore` that choose one of the rivals, or "" if only an ID does."""
     if len(sites := sorted({each.site for each in rivals})) > 1:
         return " or ".join(f"--site {each}" for each in sites[:MOST_SHOWN])
     if all(each.owners for each in rivals) and len(owners := sorted({each.owners[0] for each in rivals})) > 1:
@@ -38,19 +38,19 @@ def options(rivals: Sequence[Holder]) -> str:
 
 
 def _fork(rivals: Sequence[Holder]) -> tuple[datetime, State | None]:
-    """The time of the restore that separated them, and the last backup of their common ancestor before it."""
+    """Return the time of the restore that separated the rivals, and their common ancestor's last backup before it."""
     paths = [[each, *each.ancestors()] for each in rivals]
     common = next((each for each in paths[0] if all(each in path for path in paths)), None)
     if common is None:  # the backups that connected them have expired
         roots = [path[-1] for path in paths]
         common = next(one for one in roots if not any(is_younger(one, other) for other in roots))
-    parted_at = min(each.born_at for path in paths for each in takewhile(lambda it: it != common, path))
-    return parted_at, common.state_at(parted_at)
+    forked_at = min(each.born_at for path in paths for each in takewhile(lambda it: it != common, path))
+    return forked_at, common.state_at(forked_at)
 
 
-def _change(holder: Holder, base: State | None, parted_at: datetime) -> str:
-    later = [each for each in holder.states if each.at >= parted_at and each != base]
-    has_changed = holder.differs_from(base)
+def _change(rival: Holder, base: State | None, forked_at: datetime) -> str:
+    later = [each for each in rival.states if each.at >= forked_at and each != base]
+    has_changed = rival.differs_from(base)
     if has_changed is False:
         return "is unchanged"
     has_changed = has_changed or any(differ(later[0], each) for each in later[1:])

@@ -1,11 +1,11 @@
 """Lists and counts the backups of a bank, at constant memory.
 
-A backup has a commit record (its seal) and no tombstone. `list_seals` and `state.tombs` list these in the order of their
-ids, which is the order of time, and `sealed_keys` joins the two: so memory holds one page of each, whatever the size of
-the bank. Only a list of the newest N needs memory for N entries, because S3 lists from the oldest on.
+A backup has a commit record and no tombstone. The store lists both in the order of their IDs, which is the order of
+time, and `list_backup_keys` joins the two lists, so memory holds one page of each. Only a list of the newest N needs
+memory for N entries, because S3 lists from the oldest on.
 
-The operator calls `count` every few minutes. The seal of a backup states the stored size and never changes, so each
-seal is read once and its size is cached (`SealSizes`). One call reads at most SEALS_AT_ONCE of them, the newest first.
+The operator calls `count_backups` every few minutes. A commit record states the stored size and never changes, so it is
+read once and cached (`BackupSizeCache`). One call reads at most `MAX_READS_PER_COUNT` records, the newest first.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ from cinderbank.errors import CinderbankError, DataCorrupt, Permanent, Unsupport
 from cinderbank.facts import BackupCount, BackupId, VolumeId
 
 FUTURE = timedelta(days=1)
-"""An id that is further in the future is not believed: the clocks of sites differ by less."""
+"""The time in an ID that is further in the future is not trusted: the clocks of sites differ by less."""
 _BEGUN = attrgetter("backup_id")
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _LAST_MILLISECOND = int((datetime.max.replace(tzinfo=UTC) - _EPOCH).total_seconds() * 1000) - 1
@@ -47,7 +47,7 @@ class Filter:
 
 @dataclass(frozen=True, slots=True)
 class CatalogEntry:
-    """A backup as its seal describes it. `problem` says why the seal cannot be read; sizes are then None."""
+    """A backup as its commit record describes it. If that is unreadable, `problem` says why and the sizes are None."""
 
     site: str
     backup_id: BackupId
@@ -74,30 +74,28 @@ def first_id(moment: datetime) -> str:
 
 
 def sealed_keys(store: ObjectStore, wanted: Filter = Filter()) -> Iterator[SealKey]:
-    """Yield the keys of seals without a tombstone, oldest first over all sites. Sends LISTs only.
-
-    VOID seals are included: only the body of a seal shows its state (`entry`).
-    """
+    """Yield the keys of commit records without a tombstone, oldest first over all sites. Sends LISTs only. Void records
+    are included, because only the body shows the state (`read_entry`)."""
     sites = [wanted.site] if wanted.site is not None else list(state.sites(store))
     streams = (map(itemgetter(0), dated_of_site(store, site, wanted)) for site in sites)
     return heapq.merge(*streams, key=_BEGUN)
 
 
 def dated_of_site(store: ObjectStore, site: str, wanted: Filter) -> Iterator[tuple[SealKey, datetime | None]]:
-    """As `sealed_keys` for one site, with the time when the store received each seal."""
+    """Yield the keys of a site's commit records without a tombstone, with the time when the store received each."""
     first = "" if wanted.since is None else first_id(wanted.since)[:10]
     end = None if wanted.until is None else first_id(wanted.until)
-    tombs = Tombstones(store, site, first)
-    for key, sealed_at in list_seals(store, site, first):
+    tombstones = Tombstones(store, site, first)
+    for key, committed_at in list_seals(store, site, first):
         if key and end and key.backup_id >= end:
             return
-        if key and wanted.volume_id in (None, key.volume_id) and not tombs.has(key.backup_id):
-            yield key, sealed_at
+        if key and wanted.volume_id in (None, key.volume_id) and not tombstones.has(key.backup_id):
+            yield key, committed_at
 
 
 def list_seals(store: ObjectStore, site: str, after: str = "") -> Iterator[tuple[SealKey | None, datetime | None]]:
-    """Yield each seal of a site that has a copy left and whose id sorts after `after`, with the time when the store
-    received it. The key is None for a foreign object."""
+    """Yield the key of each commit record of a site that has at least one copy and whose ID sorts after `after`, with
+    the time when the store received it. The key is None for a foreign object."""
     prefix = layout.folder(site, "seals")
     # "/" sorts after the "." that follows a complete id, and before the next digit of an incomplete one.
     rows = both_copies(store, prefix, after and f"{prefix}{after}/")
@@ -129,34 +127,28 @@ class Tombstones:
 
 
 def entry(store: ObjectStore, key: SealKey) -> CatalogEntry | None:
-    """Read a seal; None when it is VOID or was deleted in the meantime. Sends one GET.
-
-    A seal that cannot be read becomes an entry with a `problem`, so that it does not hide the other backups. Raises
-    what the store raises when the store itself fails.
-    """
+    """Read a commit record with one GET. Return None if it is void or was deleted. An unreadable record becomes an
+    entry with a `problem`, so that it does not hide the other backups. Failures of the store itself are raised."""
     begun = begun_at(key.backup_id)
     try:
-        sealed = state.read_ok_seal(store, *key)
+        committed = state.read_ok_seal(store, *key)
     except CinderbankError as error:
         if state.is_of_store(error):
             raise
         return CatalogEntry(*key, begun, problem=error.message)
-    if sealed is None:
+    if committed is None:
         return None
-    seal = sealed.seal
-    return CatalogEntry(*key, begun, seal.size_bytes, seal.stored_bytes, locked_until=seal.locked_until)
+    record = committed.seal
+    return CatalogEntry(*key, begun, record.size_bytes, record.stored_bytes, locked_until=record.locked_until)
 
 
 def oldest_first(store: ObjectStore, wanted: Filter = Filter()) -> Iterator[CatalogEntry]:
-    """Yield all backups, oldest first, at constant memory. Sends one GET for each."""
+    """Yield all backups at constant memory, with one GET for each."""
     yield from filter(None, (entry(store, key) for key in sealed_keys(store, wanted)))
 
 
 def newest_first(store: ObjectStore, limit: int, wanted: Filter = Filter()) -> tuple[list[CatalogEntry], bool]:
-    """Return the newest `limit` backups, newest first, and whether there may be older ones.
-
-    Lists all keys (one LIST per 1000), but reads only the seals of the newest `limit`.
-    """
+    """Return the newest `limit` backups, and whether there may be more. Lists all keys, but reads only `limit`."""
     keys = sealed_keys(store, wanted)
     newest = heapq.nlargest(limit + 1, keys, key=_BEGUN)
     found = [each for key in newest[:limit] if (each := entry(store, key)) is not None]
@@ -164,18 +156,16 @@ def newest_first(store: ObjectStore, limit: int, wanted: Filter = Filter()) -> t
 
 
 MOST_SEALS = 100_000
-"""The maximum number of seals that `count` lists, with 200 requests. For a larger bank it reports this number and no
-newest backup, because S3 lists from the oldest on."""
+"""Limit for the commit records that `count_backups` lists, with 200 requests. For a larger bank it reports this number
+and no newest backup, because S3 lists from the oldest on."""
 SEALS_AT_ONCE = 1000
 READERS = 8
 
 
 @dataclass(slots=True)
 class SealSizes:
-    """Caches what the seals of one bank say: stored bytes, or None when it is not a backup (VOID, foreign).
-
-    Takes some 200 bytes for each; seals that are not listed any more are removed. Use from one thread at a time.
-    """
+    """Caches in `known` the stored bytes from each commit record of a bank, or None if it is void or foreign. An entry
+    takes about 200 bytes, and is removed when its record is no longer listed. Use from one thread at a time."""
 
     known: dict[SealKey, int | None] = field(default_factory=dict)
     snapshots: dict[SealKey, datetime | None] = field(default_factory=dict)
@@ -191,31 +181,31 @@ class BankCounts:
 def count(
     store: ObjectStore, site: str, sizes: SealSizes, keys: Keyring | None = None, seals: ObjectStore | None = None
 ) -> BankCounts:
-    """Count the backups of all sites, and those of `site`, which is ours. `sizes` is the cache of earlier calls and is
-    updated. Seals are read through `seals`, if given: a TimedStore limits the time, and the next call continues there.
-    Raises what the store raises."""
-    listed, is_whole = _listed(store)
+    """Count the backups of all sites, and those of our `site`. `sizes` is the cache of earlier calls and is updated.
+    Commit records are read through the store `seals`, if given: a `TimedStore` limits the time, and the next call
+    continues there. Raises what the store raises."""
+    listed, is_complete = _listed(store)
     sizes.known = {key: sizes.known[key] for key in listed if key in sizes.known}
     unknown = sorted((key for key in listed if key not in sizes.known), key=_BEGUN, reverse=True)
-    some = unknown[:SEALS_AT_ONCE]
-    calls = (partial(entry, seals or store, key) for key in some)
+    batch = unknown[:SEALS_AT_ONCE]
+    calls = (partial(entry, seals or store, key) for key in batch)
     with closing(run_parallel(calls, READERS)) as reading, suppress(OutOfTime):
-        for key, found in zip(some, map(Future.result, reading), strict=True):
-            # A seal that cannot be read counts as a backup without stored bytes; a check reports it.
+        for key, found in zip(batch, map(Future.result, reading), strict=True):
+            # A commit record that cannot be read counts as a backup without stored bytes; a check reports it.
             sizes.known[key] = None if found is None else found.stored_bytes or 0
     backups = [key for key in listed if sizes.known.get(key, 0) is not None]
     ours = [key for key in backups if key.site == site]
-    newest = {max(each, key=_BEGUN) for each in (backups, ours) if each and is_whole}
+    newest = {max(each, key=_BEGUN) for each in (backups, ours) if each and is_complete}
     sizes.snapshots = {key: sizes.snapshots[key] for key in newest if key in sizes.snapshots}
     for key in newest - sizes.snapshots.keys():
-        with suppress(Permanent):  # tried again next time: a key or a right may be added later
+        with suppress(Permanent):  # retried next time: a key or a permission may be added later
             sizes.snapshots[key] = _snapshot_at(store, key, keys)
-    return BankCounts(_counted(backups, sizes, is_whole), _counted(ours, sizes, is_whole))
+    return BankCounts(_counted(backups, sizes, is_complete), _counted(ours, sizes, is_complete))
 
 
-def _counted(backups: list[SealKey], sizes: SealSizes, is_whole: bool) -> BackupCount:
-    newest = max(backups, key=_BEGUN, default=None) if is_whole else None
-    all_known = is_whole and all(key in sizes.known for key in backups)
+def _counted(backups: list[SealKey], sizes: SealSizes, is_complete: bool) -> BackupCount:
+    newest = max(backups, key=_BEGUN, default=None) if is_complete else None
+    all_known = is_complete and all(key in sizes.known for key in backups)
     return BackupCount(
         backups=len(backups),
         stored_bytes=sum(sizes.known[key] or 0 for key in backups) if all_known else None,
@@ -225,18 +215,18 @@ def _counted(backups: list[SealKey], sizes: SealSizes, is_whole: bool) -> Backup
 
 
 def _listed(store: ObjectStore) -> tuple[list[SealKey], bool]:
-    """Return the keys of seals without a tombstone, and whether the list is complete: at most MOST_SEALS are listed."""
+    """Return the keys of commit records without a tombstone, and False if `MAX_COUNTED_BACKUPS` cut the list short."""
     listed: list[SealKey] = []
-    looked_at = 0
+    scanned = 0
     for site in state.sites(store):
-        tombs = Tombstones(store, site)
-        for key, _ in islice(list_seals(store, site), MOST_SEALS - looked_at):
-            looked_at += 1
-            if key is not None and not tombs.has(key.backup_id):
+        tombstones = Tombstones(store, site)
+        for key, _ in islice(list_seals(store, site), MOST_SEALS - scanned):
+            scanned += 1
+            if key is not None and not tombstones.has(key.backup_id):
                 listed.append(key)
-        if looked_at >= MOST_SEALS:
+        if scanned >= MOST_SEALS:
             break
-    return listed, looked_at < MOST_SEALS
+    return listed, scanned < MOST_SEALS
 
 
 def _snapshot_at(store: ObjectStore, key: SealKey, keys: Keyring | None) -> datetime | None:

@@ -28,7 +28,7 @@ class Membership:
     size: int = 0
     """The number of volumes in the run."""
     server_volumes: tuple[str, ...] = ()
-    """Only if the group is a server. They count instead of `size`."""
+    """The server's volumes, if the group is a server. Their number then applies instead of `size`."""
     policy: str = ""
     owner: str = ""
     number: int = 0
@@ -37,7 +37,7 @@ class Membership:
 
     @property
     def unit(self) -> tuple[str, str, str]:
-        """Equal for backups that complete each other. A repeat completes a run, but not a consistency group."""
+        """A key shared by backups that complete each other. A repeat completes a run, but not a consistency group."""
         return self.owner, self.group, self.run if self.group else self.original_run
 
     def is_completed_by(self, other: Membership) -> bool:
@@ -48,20 +48,20 @@ class Membership:
         return self.unit == other.unit
 
     def is_complete(self, members: Iterable[Membership], assumed_size: int = 0) -> bool:
-        """True if these usable backups are all that the run had. `assumed_size` applies if none records the size."""
+        """Return True if `members` cover all volumes of the run. `assumed_size` applies if none records the size."""
         own = [each for each in members if self.is_completed_by(each)]
         sets = {each.set_name: each.set_size for each in own if self.group or each.run == each.original_run}
         size = min((each.size for each in own if each.size), default=max(assumed_size, sum(sets.values()), 1))
         return len({each.volume_id for each in own}) >= (len(set(self.server_volumes)) or size)
 
 
-def membership_of(about: BackupDescription) -> Membership:
-    tags = about.tags
+def membership_of(backup: BackupDescription) -> Membership:
+    tags = backup.tags
     namespace, _, object_name = tags.get(lineage.OBJECT_TAG, "")[:320].partition("/")
     set_name, set_size = tags.get(lineage.SET_TAG, "")[:63], lineage.read_count(tags, lineage.SET_SIZE_TAG)
-    policy_run = lineage.run_of({}, set_name or object_name) or lineage.run_of({}, set_name or about.backup_name)
-    server_id, server_set, server_volumes = _read_server(about)
-    run = original = policy_run or lineage.run_of(tags, "") or server_set or about.backup_id
+    policy_run = lineage.run_of({}, set_name or object_name) or lineage.run_of({}, set_name or backup.backup_name)
+    server_id, server_set, server_volumes = _read_server(backup)
+    run = original = policy_run or lineage.run_of(tags, "") or server_set or backup.backup_id
     size, policy, group = lineage.read_count(tags, lineage.RUN_SIZE_TAG), "", ""
     if policy_run:
         name, _, time = policy_run.partition("/")
@@ -77,15 +77,15 @@ def membership_of(about: BackupDescription) -> Membership:
     else:
         size = (size or 1) if lineage.BATCH_TAG in tags else 1
     group, volumes = (group, ()) if group or not server_id else (f"server/{server_id}", server_volumes)
-    owner, number = "/".join((about.site, *lineage.maker_of(tags))), lineage.read_count(tags, lineage.RUN_NUMBER_TAG)
-    return Membership(about.volume_id, run, original, group, size, volumes, policy, owner, number, set_name, set_size)
+    owner, number = "/".join((backup.site, *lineage.maker_of(tags))), lineage.read_count(tags, lineage.RUN_NUMBER_TAG)
+    return Membership(backup.volume_id, run, original, group, size, volumes, policy, owner, number, set_name, set_size)
 
 
-def _read_server(about: BackupDescription) -> tuple[str, str, tuple[str, ...]]:
-    """Returns the server's ID, its set and its volumes, if the volume was backed up as a part of a server."""
-    if about.server and lineage.SERVER_ID_TAG not in about.tags:
+def _read_server(backup: BackupDescription) -> tuple[str, str, tuple[str, ...]]:
+    """Return the server's ID, its set and its volumes, if the volume was backed up as a part of a server."""
+    if backup.server and lineage.SERVER_ID_TAG not in backup.tags:
         with suppress(ValueError, LookupError, TypeError, AttributeError, RecursionError):
-            server = json.loads(about.server)
+            server = json.loads(backup.server)
             volumes = (str(each["volumeID"])[:64] for each in server["volumes"][:128] if not each.get("excluded"))
             return str(server["id"])[:64], f"set/{server['setID']}"[:68], tuple(volumes)
     return "", "", ()

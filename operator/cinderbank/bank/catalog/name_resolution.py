@@ -3,15 +3,15 @@
 A restore makes a new volume. It either takes the place of the old one, or is a copy beside it. A bank shows the
 difference only by what was backed up afterwards:
 
-| two holders of a name | the name means |
+| two namesakes | the name means |
 |---|---|
-| had one claim in one place | the one that had it last |
+| had one PVC in one place | the one that had it last |
 | the older has no backup since the younger was restored | the younger, unless its restore bypassed the older's place |
 | the younger is a failback, and the older is unchanged since | the younger |
 | both were backed up since, in two places | neither, however old the backups of one are |
 | the same in one place, and the backups of one have ended | the other, unless only the ended one has changed |
 | both are still backed up | neither |
-| no restore connects them | neither, unless one was restored into the claim of the other |
+| no restore connects them | neither, unless one was restored into the PVC of the other |
 
 A place is a site, and within it a namespace or project: a cluster that replaces a lost one may use its site name.
 """
@@ -30,7 +30,7 @@ from cinderbank import lineage
 SAME_RUN = timedelta(seconds=59)
 """Snapshots that are this close say nothing about which volume came first."""
 COPY_ENDED = timedelta(hours=12)
-"""A restored volume counts as gone once its backups are this far behind: it has missed a nightly run."""
+"""A restored volume counts as gone once its backups are this far behind: it has missed a daily run."""
 ORIGINAL_ENDED = timedelta(hours=36)
 """The same for the older volume. It must miss two runs, so that one failed backup does not hand its name to a copy."""
 NEVER = datetime.min.replace(tzinfo=UTC)
@@ -45,13 +45,13 @@ class State(NamedTuple):
 
 
 def differ(one: State, other: State) -> bool | None:
-    """None if their fingerprints cannot be compared."""
+    """Return whether two backups have different data, or None if their fingerprints cannot be compared."""
     method, other_method = (each.fingerprint.partition(":")[0] for each in (one, other))
     return one.fingerprint != other.fingerprint if method and method == other_method else None
 
 
 def combined(fingerprints: Iterable[str]) -> str:
-    """The fingerprint of a server whose volumes have these."""
+    """Return the fingerprint of a server from those of its volumes, or "" if one of them is unknown."""
     parts = sorted(each.partition(":") for each in fingerprints)
     methods = {each[0] for each in parts}
     return "" if "" in methods else f"{'+'.join(sorted(methods))}:{'+'.join(each[2] for each in parts)}"
@@ -59,7 +59,7 @@ def combined(fingerprints: Iterable[str]) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Holder:
-    """A volume or a server, as its backups show it."""
+    """One of the volumes or servers that share a name, as its backups show it. `claim` is its PVC."""
 
     site: str
     id: str
@@ -67,22 +67,22 @@ class Holder:
     """Time of its oldest known backup."""
     last_at: datetime
     origins: frozenset[str]
-    """The first volumes of its lines."""
+    """The ID of the first volume in each of its lineages."""
     is_restored: bool
     restored_at: datetime | None
     """None also if an earlier version restored it, which recorded neither the time nor the source."""
     claim: tuple[str, str] | None = None
     bound_at: datetime | None = None
-    """The last time that a backup saw it bound to the claim."""
+    """The last time that a backup saw it bound to the PVC."""
     volumes: frozenset[str] = frozenset()
     sources: frozenset[str] = frozenset()
-    """The volumes that its own were restored from."""
+    """The IDs of the volumes from which `volumes` were restored."""
     owners: tuple[str, ...] = ()
-    """The `lineage.owner_of` its known backups, the newest first."""
+    """The namespaces or projects (`lineage.owner_of`) of its known backups, the newest first."""
     states: tuple[State, ...] = ()
-    """Of its known backups, the newest first."""
+    """The data of its known backups, the newest first."""
     parent: Holder | None = field(default=None, compare=False, repr=False)
-    """The holder of its sources, if `joined` has found one."""
+    """The namesake from which it was restored, if `link_lineages` has found one."""
 
     def ancestors(self) -> Iterator[Holder]:
         each = self.parent
@@ -94,12 +94,12 @@ class Holder:
         return next((each for each in self.states if each.at.replace(microsecond=0) <= moment), None)
 
     def differs_from(self, state: State | None) -> bool | None:
-        """Whether its newest backup has other data. None if that is not known."""
+        """Return whether the newest backup has other data than `state`, or None if that is not known."""
         return differ(self.states[0], state) if state and self.states else None
 
     @property
     def born_at(self) -> datetime:
-        """It was created at this time or earlier."""
+        """The latest time at which the volume or server can have been created."""
         return min(self.restored_at or self.first_at, self.first_at)
 
     @property
@@ -108,7 +108,7 @@ class Holder:
 
 
 def holder_of(site: str, own_id: str, times: Sequence[datetime], volumes: Mapping[str, Mapping[str, str]]) -> Holder:
-    """`times` are those of its backups. `volumes` has the metadata of each of its volumes, by id."""
+    """Describe a volume or server from the `times` of its backups and the metadata of its `volumes`, by ID."""
     origins = frozenset(lineage.origin_of(*each) for each in volumes.items())
     is_restored = any(each.keys() & {lineage.RESTORE_UID, lineage.RESTORED_FROM} for each in volumes.values())
     restored_at = max(filter(None, map(_restored_at, volumes.values())), default=None)
@@ -125,39 +125,39 @@ def _restored_at(metadata: Mapping[str, str]) -> datetime | None:
 
 
 def joined(namesakes: Iterable[Holder]) -> list[Holder]:
-    """Returns these holders of one name, with their parents. One with an unknown source, and what was restored from
-    it, joins the line that had the name before, if there is exactly one."""
+    """Return the namesakes, oldest first, with `parent` set. One with an unknown source, and what was restored from it,
+    joins the lineage that had the name before, if there is exactly one."""
     found = sorted(namesakes, key=_age)
     for orphan in [each for each in found if each.has_unknown_source]:
         before = [it.origins for it in found if is_younger(orphan, it) and it.born_at - orphan.born_at <= SAME_RUN]
-        if before and (line := frozenset.intersection(*before)):
-            found = [replace(it, origins=it.origins | line) if it.origins & orphan.origins else it for it in found]
+        if before and (origins := frozenset.intersection(*before)):
+            found = [replace(it, origins=it.origins | origins) if it.origins & orphan.origins else it for it in found]
     older: dict[str, Holder] = {}
-    for place, each in enumerate(found):
+    for index, each in enumerate(found):
         if parents := [older[source] for source in sorted(each.sources) if source in older]:
-            found[place] = replace(each, parent=parents[0])
-        older |= dict.fromkeys(each.volumes, found[place])
+            found[index] = replace(each, parent=parents[0])
+        older |= dict.fromkeys(each.volumes, found[index])
     return found
 
 
 def current(namesakes: Sequence[Holder]) -> Holder | None:
-    """The one that has replaced all others, or their successors. None if a person must choose."""
+    """Return the namesake that has replaced all others, directly or through others. None if a person must choose."""
     for one in namesakes:
         if all(one is other or replaces(one, other) for other in namesakes):
             return one
     if len(reached := not_replaced(namesakes)) != 1:
         return None
-    left = [each for each in namesakes if each is not reached[0]]
+    remaining = [each for each in namesakes if each is not reached[0]]
     for one in reached:
-        replaced = [each for each in left if replaces(one, each)]
-        left = [each for each in left if each not in replaced]
+        replaced = [each for each in remaining if replaces(one, each)]
+        remaining = [each for each in remaining if each not in replaced]
         # A copy whose backups have ended never had the name, so it passes nothing on.
         reached += [it for it in replaced if are_related(one, it) and (is_younger(one, it) or share_claim(one, it))]
-    return None if left else reached[0]
+    return None if remaining else reached[0]
 
 
 def not_replaced(namesakes: Sequence[Holder]) -> list[Holder]:
-    """Those that no other has replaced. Only one of the same line or claim can have, so thousands are no problem."""
+    """Return the namesakes that no other has replaced. To scale, compare only those of the same lineage or PVC."""
     groups: dict[object, list[Holder]] = {}
     for each in namesakes:
         for shared in filter(None, (*each.origins, each.claim)):
@@ -171,12 +171,12 @@ def not_replaced(namesakes: Sequence[Holder]) -> list[Holder]:
 
 
 def are_related(one: Holder, other: Holder) -> bool:
-    """True if restores connect the two. The same id at two sites proves nothing: any site can write any id."""
+    """Return True if restores connect the two. The same ID at two sites proves nothing: any site can write any ID."""
     return one.id != other.id and bool(one.origins & other.origins) and (one.is_restored or other.is_restored)
 
 
 def share_claim(one: Holder, other: Holder) -> bool:
-    """True if both had the same claim, which has one volume at a time."""
+    """Return True if both had the same PVC, which has one volume at a time."""
     return one.claim is not None and (one.site, one.claim) == (other.site, other.claim)
 
 
@@ -185,7 +185,7 @@ def is_younger(one: Holder, other: Holder) -> bool:
 
 
 def replaces(one: Holder, other: Holder) -> bool:
-    """True if a name of both means `one`; see the table above."""
+    """Return True if the name that both have means `one`. The module's docstring has the rules."""
     if not are_related(one, other):
         return share_claim(one, other) and one.is_restored and _claimed_at(one) > (other.bound_at or other.last_at)
     is_order_unknown = all(it.has_unknown_source and not it.bound_at for it in (one, other))
@@ -205,31 +205,31 @@ def replaces(one: Holder, other: Holder) -> bool:
 
 
 def have_diverged(one: Holder, other: Holder) -> bool:
-    """True if they descend from one volume, are in two places, and neither has replaced the other."""
+    """Return True if both descend from one volume, are in two places, and neither has replaced the other."""
     return are_related(one, other) and are_apart(one, other) and not replaces(one, other) and not replaces(other, one)
 
 
 def are_apart(one: Holder, other: Holder) -> bool:
-    """True if they are known to be in two places. A namespace cannot be compared with a project."""
+    """Return True if the sites, namespaces or projects differ. A namespace cannot be compared with a project."""
     kinds, other_kinds = ({owner.partition("=")[0] for owner in each.owners} for each in (one, other))
     return one.site != other.site or (bool(kinds & other_kinds) and set(one.owners).isdisjoint(other.owners))
 
 
 def _first_apart(younger: Holder, older: Holder) -> Holder:
-    """The holder with which the younger's data left the older's place. Later restores elsewhere, such as a rollback,
-    do not settle which of the two places has the right data."""
+    """Return the ancestor of `younger`, or itself, whose restore took the data out of the place of `older`. Later
+    restores elsewhere, such as a rollback, do not settle which of the two places has the right data."""
     path = takewhile(lambda it: are_apart(it, older) and is_younger(it, older), (younger, *younger.ancestors()))
     return [younger, *path][-1]
 
 
-def _is_failback(holder: Holder) -> bool:
-    """True if it has brought the data from another site back to that of the original."""
-    path = list(holder.ancestors())
-    return bool(path) and not path[-1].is_restored and path[-1].site == holder.site != path[0].site
+def _is_failback(namesake: Holder) -> bool:
+    """Return True if this restore brought the data from another site back to the site of the original."""
+    path = list(namesake.ancestors())
+    return bool(path) and not path[-1].is_restored and path[-1].site == namesake.site != path[0].site
 
 
 def _bypasses(younger: Holder, older: Holder) -> bool:
-    """True if both were restored in different places, and the younger's data did not come from the older's place.
+    """Return True if both were restored in different places, and the younger's data is not from the older's place.
     Within a site it must have stayed in its own place: a cluster that is rebuilt again may start from any backup."""
     if not older.is_restored or not are_apart(older, younger):
         return False
@@ -243,22 +243,21 @@ def _bypasses(younger: Holder, older: Holder) -> bool:
 
 
 def succeeds(one: Holder, other: Holder) -> bool:
-    """True if `one` came after `other`, and has taken its place."""
     return is_younger(one, other) and replaces(one, other)
 
 
 def _lived_on(older: Holder, younger: Holder) -> bool:
-    """True if the older one was backed up while the younger one existed."""
+    """Return True if the older one was backed up while the younger one existed."""
     if younger.restored_at is None:
         return younger.born_at - older.last_at <= SAME_RUN
     return older.last_at.replace(microsecond=0) > younger.born_at
 
 
-def _claimed_at(holder: Holder) -> datetime:
-    """The last time at which it is known to have had its claim. The metadata of the CSI driver outlasts the binding,
-    so it proves that only for the moment of a restore."""
-    return holder.bound_at or (holder.born_at if holder.is_restored else NEVER)
+def _claimed_at(namesake: Holder) -> datetime:
+    """Return the last time at which the volume is known to have had its PVC. The metadata of the CSI driver outlasts
+    the binding, so it proves the binding only for the moment of a restore."""
+    return namesake.bound_at or (namesake.born_at if namesake.is_restored else NEVER)
 
 
-def _age(holder: Holder) -> tuple[bool, datetime, datetime]:
-    return holder.is_restored, holder.born_at, holder.first_at
+def _age(namesake: Holder) -> tuple[bool, datetime, datetime]:
+    return namesake.is_restored, namesake.born_at, namesake.first_at

@@ -1,7 +1,5 @@
-"""Chooses the backups for a restore of several volumes, or for a standby. Pure functions.
-
-docs/reference/runs.md has the rules, and membership.py the definitions.
-"""
+"""Chooses the backups to restore together, or for a standby. Pure functions. docs/reference/runs.md has the rules, and
+membership.py the definitions."""
 
 from __future__ import annotations
 
@@ -54,7 +52,7 @@ class RunChoice:
 
 
 def choose_backups(histories: Histories, mode: Mode = Mode.GROUPS) -> RunChoice:
-    """Every history must have at least one backup."""
+    """Choose a backup for each volume according to `mode`. Every history must have at least one backup."""
     choice = RunChoice({name: history[0] for name, history in histories.items()})
     groups = _current_groups(histories)
     if mode is Mode.ONE_RUN:
@@ -74,7 +72,7 @@ def choose_backups(histories: Histories, mode: Mode = Mode.GROUPS) -> RunChoice:
 
 
 def _current_groups(histories: Histories) -> dict[str, set[Hashable]]:
-    """Returns the consistency groups to which each volume still belongs."""
+    """Return the consistency groups to which each volume still belongs."""
     last_complete = {(each.site, each.group): each for each in _complete_backups(histories)}
     found: dict[str, set[Hashable]] = {name: set() for name in histories}
     for name, history in histories.items():
@@ -87,7 +85,7 @@ def _current_groups(histories: Histories) -> dict[str, set[Hashable]]:
 
 
 def _ends_group(newer: RunBackup, older: RunBackup) -> bool:
-    """True if the newer backup of a volume shows that the group of the older one no longer applies."""
+    """Return True if the newer backup of a volume shows that the group of the older one no longer applies."""
     if newer.group and not newer.is_complete:
         return False
     if not newer.policy:
@@ -154,7 +152,7 @@ def _go_back(
     is_limited: bool = True,
     group: Histories | None = None,
 ) -> None:
-    """Gives these volumes the backups of `run`, or none if it is empty, and records why."""
+    """Assign the backups of `run` to these volumes in `choice`, or none if `run` is empty, and record why."""
     if not (skipped := [history[0] for name, history in histories.items() if history[0] != run.get(name)]):
         return
     newest, names = max(skipped, key=lambda each: each.snapshot_at), [*histories]
@@ -180,19 +178,19 @@ def _newer_runs(histories: Histories, run: Mapping[str, RunBackup]) -> dict[Hash
 
 
 def _runs_back(histories: Histories, run: Mapping[str, RunBackup]) -> int:
-    """The run numbers also count the runs that retention has deleted."""
+    """Count the runs that are newer than `run`. Run numbers also reveal those that retention has deleted."""
     newer, own = _newer_runs(histories, run).values(), next(iter(run.values()))
     numbers = (each.number - own.number for each in newer if (each.site, each.policy) == (own.site, own.policy))
     return max([len(newer), *numbers])
 
 
 def _complete_backups(histories: Histories) -> list[RunBackup]:
-    """Oldest first."""
+    """Return the backups whose run is complete, oldest first."""
     return sorted((it for each in histories.values() for it in each if it.is_complete), key=lambda it: it.snapshot_at)
 
 
 def _connected(links: Mapping[str, set[Hashable]]) -> Iterator[list[str]]:
-    """Yields the names that share a link, directly or through others. Names without links are left out."""
+    """Yield the names that share a link, directly or through others. Names without links are left out."""
     names_of: dict[Hashable, list[str]] = defaultdict(list)
     for name, own in links.items():
         for link in own:
@@ -205,7 +203,7 @@ def _connected(links: Mapping[str, set[Hashable]]) -> Iterator[list[str]]:
 
 
 def describe_mixed_runs(backups: Mapping[str, RunBackup]) -> str:
-    """Empty if the backups are of one run."""
+    """Return a warning if the backups are of different runs, and otherwise ""."""
     runs: dict[Hashable, list[str]] = defaultdict(list)
     for name in sorted(backups, key=lambda name: backups[name].snapshot_at):
         runs[backups[name].run_key].append(name)

@@ -26,7 +26,7 @@ _LATEST = datetime.max.replace(tzinfo=UTC) - _MAX_RUN_DURATION
 _MAX_NEIGHBORS = 2_000
 """Backups of other runs that are read in the search for the members of one run."""
 _MAX_READS = 10_000
-"""After this many, the search for a complete run goes no further back."""
+"""After this many manifests, the search for a complete run goes no further back."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,7 +50,7 @@ class RunMember:
 
 @dataclass(slots=True)
 class HistoryReader:
-    """Reads one state of a bank. Raises what its two functions raise."""
+    """Reads volume histories, and caches runs, so use it for one state of a bank. Raises what its callbacks raise."""
 
     list_site: Callable[[str], SiteListing]
     read_usable: Callable[[Sequence[PointKey]], Iterable[RunMember]]
@@ -59,7 +59,8 @@ class HistoryReader:
     _reads: int = 0
 
     def history(self, keys: Iterable[PointKey]) -> tuple[RunBackup, ...]:
-        """`keys` are the backups of one volume and its predecessors, newest first. They are consumed only as needed."""
+        """Return a volume's recent backups with the completeness of their runs. `keys` are the backups of the volume
+        and its predecessors, newest first. They are consumed only as needed."""
         rest, own = islice((each for key in keys for each in self.read_usable([key])), MAX_HISTORY), list[RunMember]()
         for each in rest:
             own.append(each)
@@ -95,7 +96,7 @@ class HistoryReader:
         return tuple(found)
 
     def _assumed_size(self, own: Membership, older: Sequence[RunMember]) -> int:
-        """A run of version 0.4.0 or earlier may not record its size. It is then compared with the runs before it."""
+        """Estimate a run's size from earlier runs, since 0.4.0 and older may not record it. Return 0 if recorded."""
         if own.size or own.server_volumes:
             return 0
         kind = own.policy, bool(own.group)

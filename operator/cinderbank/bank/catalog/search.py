@@ -1,17 +1,17 @@
 """Reads as much of a bank as `bank.catalog.selector` needs to decide on a selector, with a limited number of requests.
 
-The volume's id is in the key of a seal. Names, tags and times are in manifests, and each costs a GET. So keys are
-listed (`bank.catalog.volume_listing`; `bank.catalog.search_cache` keeps them for the next search), and these manifests are read:
+The volume's ID is in the key of a commit record. Names, tags and times are in manifests, and each costs a GET. So keys
+are listed (`volume_listing`; `search_cache` keeps them for the next search), and these manifests are read:
 
-1. The newest of each volume, side by side. It has the volume's name and claim.
-2. Of the volumes with the wanted name or claim, until one matches. A selector with neither wants every volume.
+1. The newest of each volume, in parallel. It has the volume's name and PVC.
+2. Those of the volumes with the wanted name or PVC, until one matches. A selector with neither wants every volume.
    Of a volume that was still backed up after a restore of it, also those just before and after that restore.
 3. Those that may still be newer than the match; without a match, all that may match. And of a volume whose newest
-   backups cannot be read, the newest that can. If no backup has the claim and the unread ones are too many, a volume
-   with the same claim in its oldest and its newest backup counts as having had no other.
+   backups cannot be read, the newest that can. If no backup has the PVC and the unread ones are too many, a volume
+   with the same PVC in its oldest and its newest backup counts as having had no other.
 
 A limit that is reached in the first two steps leaves open which volume is meant, so no backup is selected. In the third
-it is a warning. But if the time ends in the first step, and what was read is kept, OutOfTime is raised: the next try
+it is a warning. But if the time ends in the first step, and what was read is cached, OutOfTime is raised: the next try
 goes on from there.
 """
 
@@ -58,55 +58,54 @@ B = TypeVar("B")
 MAX_KEYS = 40_000
 """The maximum number of backups that are read in all. Each takes some 1 kB of memory."""
 MAX_MANIFESTS = 2_000
-"""The maximum number of backups that are read beside the newest and the oldest of each volume."""
+"""The maximum number of backups that are read in addition to the newest and the oldest of each volume."""
 READERS = 16
 IN_TURN = 32
-"""So many reads go one after the other. Threads are not worth it, and most searches need no more."""
+"""Up to this many reads, threads are not worth their cost. Most searches need no more."""
 MAX_VERIFIED = 20
 """The maximum number of backups whose chunks are checked when only verified ones are wanted."""
 MAX_UNREADABLE = 3
 """After so many unreadable backups a volume is left to the third step, so that it does not use up MAX_MANIFESTS."""
 MAX_RIVALS_SHOWN = 5
 MAX_RESTORES_COMPARED = 8
-"""Of one line: the latest restores around which backups are read."""
+"""Backups are read around this many of the latest restores of a lineage."""
 CLOCK_SKEW = timedelta(hours=1)
 """Tolerance for `asOf`: the id of a backup has the time of our clock, its snapshot that of the cloud's clock."""
 
 
 class _LimitReachedError(Exception):
-    """MAX_KEYS, MAX_MANIFESTS or MAX_VERIFIED."""
+    """The search has reached `MAX_KEYS`, `MAX_MANIFESTS` or `MAX_VERIFIED`."""
 
 
 def read_point(store: ObjectStore, keyring: Keyring | None, key: SealKey) -> tuple[Point, str]:
-    """What a manifest says, and its digest, which is not compared with the seal. Raises if it cannot be read."""
+    """Read a manifest, or raise. Return its summary and its digest, which is not compared with the commit record."""
     read = state.read_manifest(store, *key, keyring, state.MAX_CATALOG_MANIFEST_BYTES)
     if read is None:
         raise DataCorrupt(f"backup {key.backup_id} of site {key.site} has no manifest")
-    # Checked before its names are used: a forged manifest could claim any volume name.
+    # Checked before its names are used: a forged manifest could state any volume name.
     state.refuse_plain(read[0], keyring)
     return Point.of(read[0].description, fingerprint=read[0].fingerprint), read[1]
 
 
 def around_restores(points: Iterable[Point], listed: Mapping[Volume, VolumeListing]) -> set[SealKey]:
-    """The backups that show whether a volume has changed since a younger one of its line was restored."""
+    """Return the backups that show whether a volume has changed since a younger one of its lineage was restored."""
     keys: set[SealKey] = set()
-    for line in selector.lines_of(points):
-        for younger in line[1:][-MAX_RESTORES_COMPARED:]:
-            for older in (each for each in line if is_younger(younger, each) and younger.born_at < each.last_at):
-                shelf = listed[older.site, older.id]
-                after = shelf.ids.before(listing.first_id(younger.born_at))
+    for namesakes in selector.lines_of(points):
+        for younger in namesakes[1:][-MAX_RESTORES_COMPARED:]:
+            for older in (each for each in namesakes if is_younger(younger, each) and younger.born_at < each.last_at):
+                stored = listed[older.site, older.id]
+                after = stored.ids.before(listing.first_id(younger.born_at))
                 # The last one that was begun before the restore may have taken its snapshot after it.
-                keys.update(map(shelf.key, range(max(after - 2, 0), min(after + 1, len(shelf.ids)))))
+                keys.update(map(stored.key, range(max(after - 2, 0), min(after + 1, len(stored.ids)))))
     return keys
 
 
 @dataclass
 class Search:
-    """One search for a backup; call `select` once."""
+    """One search for a backup; call `select` once. `here` is our own site, and `recall` the cache between searches."""
 
     store: ObjectStore
     here: str
-    """Our own site."""
     selector: BackupSelector
     keyring: Keyring | None
     find_chunks: Callable[[SealKey], ChunksFound]
@@ -114,24 +113,22 @@ class Search:
     recall: SearchCache | None = None
     _damaged: set[tuple[str, BackupId]] = field(default_factory=set)
     _volumes: dict[Volume, VolumeListing] = field(default_factory=dict)
-    """The listed backups."""
     _kept: dict[str, tuple[SiteListing, datetime]] = field(default_factory=dict)
     """The sites that an earlier search has listed, and when."""
     _sites: dict[str, SiteListing] = field(default_factory=dict)
     _steady: set[Volume] = field(default_factory=set)
-    """Volumes that count as never having had the claim."""
+    """Volumes that count as never having had the PVC."""
     _fetched: int = 0
-    """Roughly how many manifests were asked of the store."""
+    """Roughly how many manifests were requested from the store."""
     _is_first_step: bool = False
     _has_gained: bool = False
-    """True while the first step reads what the next search can go on with."""
+    """True during the first step once it has cached manifests with which the next search can continue."""
     _allowed: int = 0
     """How many backups may be in `_read`."""
     _read: dict[PointKey, Point | None] = field(default_factory=dict)
-    """None for what turned out to be no backup."""
+    """The backups read so far. None if the commit record is void or the backup was deleted."""
     _unconfirmed: dict[PointKey, str] = field(default_factory=dict)
-    """The digests of the manifests that were not compared with their seals yet. Empty for one that an earlier
-    search has read."""
+    """The manifest digests that are not yet compared with their commit records. Empty for a cached manifest."""
     _verified: set[PointKey] = field(default_factory=set)
     _is_cut: bool = False
     """True when a limit was reached: other backups may match too."""
@@ -143,7 +140,7 @@ class Search:
         wanted = self.selector
         self._claim = selector.claim_wanted(wanted)
         is_narrow = wanted.volume_id or wanted.volume_name or self._claim
-        # Every volume is in question for a wide selector, so nothing that was kept would spare a request.
+        # Every volume is a candidate for a wide selector, so the cache would save no request.
         self._recall = self.recall if self.recall and is_narrow else SearchCache(lambda: self.now)
         self._needs_tags = not wanted.tags.keys() <= {lineage.CLAIM_NAMESPACE_TAG, lineage.CLAIM_NAME_TAG}
         self._future = listing.first_id(self.now + listing.FUTURE)
@@ -155,7 +152,7 @@ class Search:
         with self._until_limit():
             self._list()
             self._read_volumes()
-        is_open = self._is_cut and None in (self.selector.volume_id, self.selector.site)
+        is_undecided = self._is_cut and None in (self.selector.volume_id, self.selector.site)
         with self._until_limit():
             self._find_steady()
             self._read_doubtful()
@@ -171,7 +168,7 @@ class Search:
         if decision.locked:
             older = f"name backup {backup_id}, or give --as-of {chosen.at.isoformat()} (backupID or asOf in a VolumeRestore)"
             raise selector.needs_key(decision.locked, older)
-        if is_open:
+        if is_undecided:
             return self._too_wide(
                 f"backup {backup_id} of volume {volume_id} (site {site}) matches, but one of another volume"
                 f" may match too: add volumeID: {volume_id} and site: {site} if that is the volume"
@@ -208,26 +205,28 @@ class Search:
             if listed_at is not None:
                 self._kept[site] = found, listed_at
             if volume_id is None:
-                listed |= {(site, each): shelf for each, shelf in found.volumes.items()}
+                listed |= {(site, each): stored for each, stored in found.volumes.items()}
             else:
                 listed[site, volume_id] = (
                     refreshed(self.store, found, volume_id) if listed_at else found.shelf(volume_id)
                 )
-        for site, backup_id, of in damage_reports.damaged_keys(self.store, self.here):
-            if site in self._sites and (site in self._kept or backup_id in self._sites[site].shelf(of).ids):
+        for site, backup_id, damaged_id in damage_reports.damaged_keys(self.store, self.here):
+            if site in self._sites and (site in self._kept or backup_id in self._sites[site].shelf(damaged_id).ids):
                 self._damaged.add((site, backup_id))
-        self._volumes = {volume: shelf for volume, shelf in listed.items() if shelf.ids[0] and shelf.ids[0] < self._end}
+        self._volumes = {
+            volume: stored for volume, stored in listed.items() if stored.ids[0] and stored.ids[0] < self._end
+        }
 
-    def _places(self, shelf: VolumeListing) -> Iterator[int]:
-        """Of the backups up to asOf, the last begun first. Those with ids of the future come last."""
-        end = shelf.ids.before(self._end)
-        present = end if shelf.ids[end - 1] < self._future else shelf.ids.before(self._future)
+    def _places(self, stored: VolumeListing) -> Iterator[int]:
+        """Return the positions of the backups up to asOf, the last begun first. IDs from the future come last."""
+        end = stored.ids.before(self._end)
+        present = end if stored.ids[end - 1] < self._future else stored.ids.before(self._future)
         return chain(reversed(range(present)), reversed(range(present, end)))
 
     def _oldest(self, volume: Volume) -> Point | None:
-        shelf = self._volumes[volume]
-        end = shelf.ids.before(self._end)
-        return self._point(shelf.key(shelf.ids.before(self._future) if shelf.ids[end - 1] >= self._future else 0))
+        stored = self._volumes[volume]
+        end = stored.ids.before(self._end)
+        return self._point(stored.key(stored.ids.before(self._future) if stored.ids[end - 1] >= self._future else 0))
 
     def _count(self) -> int:
         return sum(each.ids.before(self._end) for each in self._volumes.values())
@@ -239,7 +238,7 @@ class Search:
         return min(self.selector.as_of.astimezone(UTC), latest) + CLOCK_SKEW
 
     def _read_volumes(self) -> None:
-        """The first two steps."""
+        """Read the newest backup of each volume (step 1), then read the candidate volumes up to a match (step 2)."""
         self._is_first_step = self.selector.volume_id is None
         heads = self._in_question(self._of_every(self._newest, list(self._volumes)))
         self._is_first_step = self._has_gained = False
@@ -247,9 +246,9 @@ class Search:
             volumes = [each.volume for each in heads]
             _each(self._refresh, volumes)
             heads = self._in_question(self._of_every(self._newest, volumes))
-        # Volumes that have left the wanted claim have long runs of backups that do not match: the third step reads them.
+        # Volumes that have left the wanted PVC have long runs of backups that do not match: the third step reads them.
         _each(self._read_to_match, [each.volume for each in heads if self._claim in (None, each.claim)])
-        if len(heads) > 1:  # the oldest backup tells since when a volume exists, and whether it ever had the claim
+        if len(heads) > 1:  # the oldest backup shows since when a volume exists, and whether it ever had the PVC
             self._of_every(self._oldest, [each.volume for each in heads])
         origins = {each.origin for each in heads}
         related = [each for each in self._points() if each.origin in origins]
@@ -257,17 +256,17 @@ class Search:
 
     def _in_question(self, newest: Iterable[Point | None]) -> list[Point]:
         heads = list(filter(None, newest))
-        called = {each.volume: each.last_claim for each in heads if selector.is_called(each, self.selector)}
-        claims = set(called.values()) - {None}
-        return [each for each in heads if each.volume in called or each.last_claim in claims]
+        matching = {each.volume: each.last_claim for each in heads if selector.is_called(each, self.selector)}
+        pvcs = set(matching.values()) - {None}
+        return [each for each in heads if each.volume in matching or each.last_claim in pvcs]
 
     def _refresh(self, volume: Volume) -> None:
-        if kept := self._kept.get(volume[0]):
-            self._volumes[volume] = refreshed(self.store, kept[0], self._volumes[volume].volume_id)
+        if cached := self._kept.get(volume[0]):
+            self._volumes[volume] = refreshed(self.store, cached[0], self._volumes[volume].volume_id)
 
     def _of_every(self, read: Callable[[Volume], Point | None], volumes: Sequence[Volume]) -> list[Point | None]:
-        """Read an end of each of these volumes, in any order. That does not count for MAX_MANIFESTS."""
-        left = self._allowed - len(self._read) if self._read else MAX_MANIFESTS
+        """Use `read` to get the newest or oldest backup of each volume. This does not count for `MAX_MANIFESTS`."""
+        budget = self._allowed - len(self._read) if self._read else MAX_MANIFESTS
         self._allowed, found = MAX_KEYS, list[Point | None]()
         try:
             with self._recall.turn if len(volumes) > IN_TURN else nullcontext():
@@ -279,29 +278,30 @@ class Search:
                         break
                 return found + _each(read, list(waiting))
         finally:
-            self._allowed = min(len(self._read) + left, MAX_KEYS)
+            self._allowed = min(len(self._read) + budget, MAX_KEYS)
 
     def _in_time(self, volume: Volume) -> Iterator[Point]:
-        shelf = self._volumes[volume]
-        for place in self._places(shelf):
-            if (point := self._point(shelf.key(place))) and selector.is_in_time(point, self.selector):
+        stored = self._volumes[volume]
+        for index in self._places(stored):
+            if (point := self._point(stored.key(index))) and selector.is_in_time(point, self.selector):
                 yield point
 
     def _newest(self, volume: Volume) -> Point | None:
-        some = zip(range(MAX_UNREADABLE), self._in_time(volume), strict=False)
-        return next((point for _, point in some if not point.unreadable), None)
+        batch = zip(range(MAX_UNREADABLE), self._in_time(volume), strict=False)
+        return next((point for _, point in batch if not point.unreadable), None)
 
     def _read_to_match(self, volume: Volume) -> None:
         """Read up to the first good match, and one more: two backups need not take their snapshots in order."""
         points = self._in_time(volume)
         for point in points:
-            sealed = self._confirmed(point) if selector.has_tags(point, self.selector) else None
-            if sealed and not sealed.problem:
+            confirmed = self._confirmed(point) if selector.has_tags(point, self.selector) else None
+            if confirmed and not confirmed.problem:
                 next(points, None)
                 return
 
     def _find_steady(self) -> None:
-        """Keep a search for a claim without backups from ending at MAX_MANIFESTS."""
+        """Mark the volumes whose oldest and newest backups have the same other PVC, or none. Skipping them keeps a
+        search for a PVC without backups from ending at `MAX_MANIFESTS`."""
         if self._claim is None or (decision := self._decide()).chosen or decision.rivals:
             return
         if self._count() > self._allowed:
@@ -316,7 +316,7 @@ class Search:
             }
 
     def _read_doubtful(self) -> None:
-        """The third step. A new match changes what is in doubt."""
+        """Read the backups that may match and be newer than the choice (step 3). Start again after a better match."""
         while not (decision := self._decide()).rivals:
             for key in self._read_ahead(self._doubtful(decision.chosen)):
                 point = self._point(key)
@@ -333,43 +333,43 @@ class Search:
                 return
 
     def _read_ahead(self, keys: Iterator[SealKey]) -> Iterator[SealKey]:
-        """Yield these keys. If they are many, the next ones are read side by side."""
+        """Yield the keys. After the first few, prefetch their manifests in parallel batches."""
         yield from islice(keys, IN_TURN)
-        while some := list(islice(keys, max(1, min(8 * READERS, self._allowed - len(self._read))))):
-            _each(self._point, [key for key in some if self._recalled(key) is None])
-            yield from some
+        while batch := list(islice(keys, max(1, min(8 * READERS, self._allowed - len(self._read))))):
+            _each(self._point, [key for key in batch if self._recalled(key) is None])
+            yield from batch
 
     def _read_behind_unreadable(self) -> bool:
-        """Find out name and claim of the volumes of which only unreadable backups were read. Returns True if it has for
-        any. A volume whose oldest backup is unreadable too costs one request."""
+        """Look for a readable backup, and so the name and PVC, of each volume that has shown only unreadable ones.
+        Return True if any is found. A volume whose oldest backup is unreadable too costs one request."""
         unknown = sorted(self._volumes.keys() - {each.volume for each in self._points() if not each.unreadable})
         readable = [each.volume for each in self._of_every(self._oldest, unknown) if each and not each.unreadable]
         return any(_each(lambda volume: any(not each.unreadable for each in self._in_time(volume)), readable))
 
     def _doubtful(self, chosen: Point | None) -> Iterator[SealKey]:
-        """The unread backups that may match and be newer than `chosen`, the last begun first."""
+        """Yield the unread backups that may match and be newer than `chosen`, the last begun first."""
         volumes = selector.by_volume(each for each in self._points() if selector.is_in_time(each, self.selector))
-        claim, likely, unlikely = self._claim, [], []
-        for volume, shelf in self._volumes.items():
+        pvc, likely, unlikely = self._claim, [], []
+        for volume, stored in self._volumes.items():
             own, is_chosen = volumes.get(volume), chosen is not None and chosen.volume == volume
             if chosen is None and volume in self._steady:
                 continue
-            if own is None or (claim and own[0].last_claim is None and not is_chosen):
-                likely.append(self._unread(shelf, chosen))
+            if own is None or (pvc and own[0].last_claim is None and not is_chosen):
+                likely.append(self._unread(stored, chosen))
             elif is_chosen or selector.is_called(own[0], self.selector):
-                likely.append(self._unread(shelf, chosen, by_seal=True))
-            elif claim and (chosen is None or own[0].origin == chosen.origin):
-                unlikely.append(self._unread(shelf, chosen))  # its volume has another claim now, and may have had this
+                likely.append(self._unread(stored, chosen, by_seal=True))
+            elif pvc and (chosen is None or own[0].origin == chosen.origin):
+                unlikely.append(self._unread(stored, chosen))  # it has another PVC now, but may have had the wanted one
         for each in (likely, unlikely):
             yield from heapq.merge(*each, key=lambda key: (key.backup_id < self._future, key.backup_id), reverse=True)
 
-    def _unread(self, shelf: VolumeListing, chosen: Point | None, *, by_seal: bool = False) -> Iterator[SealKey]:
-        """Those that were begun after `chosen`. With `by_seal` also those that were sealed after its snapshot: a snapshot
-        is earlier than its seal, however long its backup has waited."""
-        newer = 0 if chosen is None else shelf.ids.before(chosen.key.backup_id + "~")
-        for place in self._places(shelf):
-            is_late = by_seal and chosen and (sealed_at := shelf.sealed_at(place)) and sealed_at > chosen.at
-            if (place >= newer or is_late) and (key := shelf.key(place)) not in self._read:
+    def _unread(self, stored: VolumeListing, chosen: Point | None, *, by_commit: bool = False) -> Iterator[SealKey]:
+        """Yield the unread backups that were begun after `chosen`, and with `by_commit` those committed after its
+        snapshot: a snapshot precedes its commit record, however long the backup has waited."""
+        newer = 0 if chosen is None else stored.ids.before(chosen.key.backup_id + "~")
+        for index in self._places(stored):
+            is_late = by_commit and chosen and (stored_at := stored.sealed_at(index)) and stored_at > chosen.at
+            if (index >= newer or is_late) and (key := stored.key(index)) not in self._read:
                 yield key
 
     def _decide(self) -> Decision:
@@ -417,11 +417,11 @@ class Search:
         return replace(point, fault=fault, is_future=is_future) if fault or is_future else point
 
     def _was_deleted(self, key: SealKey) -> bool:
-        """Only a kept listing has deleted backups."""
+        """Check for a tombstone if the site's listing is cached. A fresh listing has no deleted backups."""
         return key.site in self._kept and state.has_tomb(self.store, *key.session)
 
     def _unreadable(self, key: SealKey, error: CinderbankError) -> Point | None:
-        """None if its seal is void or gone. Raises the error again when the store itself fails."""
+        """Describe an unreadable backup, or return None if it is void or deleted. Re-raise a failure of the store."""
         if state.is_of_store(error):
             raise error
         if listing.entry(self.store, key) is None or self._was_deleted(key):
@@ -431,15 +431,17 @@ class Search:
         return Point(key, listing.begun_at(key.backup_id), unreadable=Unreadable(error.reason, error.message))
 
     def _confirmed(self, point: Point) -> Point | None:
-        """Compare a manifest with its seal, and return what the backup turns out to be."""
+        """Compare a manifest with its commit record. Return the corrected backup, or None if it is void or deleted."""
         key = SealKey(*point.key)
         if key in self._unconfirmed:
             try:
-                sealed = state.read_ok_seal(self.store, *key)
-                if sealed is None or self._was_deleted(key):
+                committed = state.read_ok_seal(self.store, *key)
+                if committed is None or self._was_deleted(key):
                     self._read[key] = None
-                elif sealed.seal.manifest_digest != self._unconfirmed[key]:
-                    manifest = state.sealed_manifest(self.store, sealed, self.keyring, state.MAX_CATALOG_MANIFEST_BYTES)
+                elif committed.seal.manifest_digest != self._unconfirmed[key]:
+                    manifest = state.sealed_manifest(
+                        self.store, committed, self.keyring, state.MAX_CATALOG_MANIFEST_BYTES
+                    )
                     point = Point.of(manifest.description, fingerprint=manifest.fingerprint)
                     self._read[key] = self._judged(selector.lean(point, self.selector.tags))
             except CinderbankError as error:
@@ -452,9 +454,9 @@ class Search:
             raise _LimitReachedError
         key = SealKey(*point.key)
         try:
-            if not (look := self.find_chunks(key)).is_whole:
-                lost = f"{look.looked} of {look.total} chunks were checked, and {look.missing} are lost"
-                self._read[key] = replace(point, fault=look.problem or lost)
+            if not (check := self.find_chunks(key)).is_whole:
+                lost = f"{check.looked} of {check.total} chunks were checked, and {check.missing} are lost"
+                self._read[key] = replace(point, fault=check.problem or lost)
         except CinderbankError as error:
             self._read[key] = self._unreadable(key, error)
         self._verified.add(key)
@@ -466,7 +468,8 @@ class Search:
     # The runs of the chosen volume
 
     def read_history(self, chosen: Chosen, store: ObjectStore) -> tuple[RunBackup, ...]:
-        """Call it after `select`, with a store that has a new time limit. After OutOfTime, the next search continues."""
+        """Return the recent backups of the chosen volume, with their runs. Call it after `select`, with a store that
+        has a new time limit. After `OutOfTime`, the next search continues."""
         self.store, self._allowed = store, sys.maxsize
         cached = self._recall.run_members
 
@@ -486,7 +489,7 @@ class Search:
         return HistoryReader(cache(list_site), read_usable).history(chain([point.key], older))
 
     def _backups_before(self, chosen: Point) -> Iterator[Point]:
-        """Yields the earlier matches of its volume, and then those that the same selector found before its restore."""
+        """Yield the earlier matches of the chosen volume, then those that the selector found before its restore."""
 
         def matches(volume: Volume, until: datetime) -> Iterator[Point]:
             recent = islice(self._in_time(volume), MAX_MANIFESTS // 4)
@@ -505,9 +508,9 @@ class Search:
 
     def _read_member(self, key: PointKey) -> RunMember | None:
         try:
-            if (sealed := state.read_ok_seal(self.store, *key)) is None:
+            if (committed := state.read_ok_seal(self.store, *key)) is None:
                 return None
-            manifest = state.sealed_manifest(self.store, sealed, self.keyring, state.MAX_CATALOG_MANIFEST_BYTES)
+            manifest = state.sealed_manifest(self.store, committed, self.keyring, state.MAX_CATALOG_MANIFEST_BYTES)
         except CinderbankError as error:
             if state.is_of_store(error):
                 raise
@@ -520,19 +523,19 @@ class Search:
     # Messages
 
     def _looked(self) -> str:
-        said = f"{len(self._read)} of {self._count()} backups were read"
+        text = f"{len(self._read)} of {self._count()} backups were read"
         if self._steady:
-            said += ", for volumes with one other PVC or none, only the oldest and the newest"
+            text += ", for volumes with one other PVC or none, only the oldest and the newest"
         if self._kept and self.selector.volume_id is None:
-            said += f", other volumes as listed at {min(at for _, at in self._kept.values()):%H:%M:%SZ}"
+            text += f", other volumes as listed at {min(at for _, at in self._kept.values()):%H:%M:%SZ}"
         if skipped := [each.unreadable for each in self._points() if each.unreadable]:
-            said += f", {len(skipped)} could not be read (the first: {skipped[0].message[:500]})"
-        return said
+            text += f", {len(skipped)} could not be read (the first: {skipped[0].message[:500]})"
+        return text
 
-    def _too_wide(self, what: str) -> NoneChosen:
+    def _too_wide(self, detail: str) -> NoneChosen:
         return NoneChosen(
             "SelectorTooWide",
-            f"spec.source.bank.selector is too broad for this bank: {self._looked()}, which is not all, and {what}."
+            f"spec.source.bank.selector is too broad for this bank: {self._looked()}, which is not all, and {detail}."
             f" {self._late}Add volumeID or site, or name the backup by backupID",
         )
 
@@ -548,7 +551,7 @@ class Search:
         )
 
     def _closest(self) -> str:
-        """The newest backup that nearly matches, and why it does not."""
+        """Describe the newest backup that nearly matches, and why it does not."""
         wanted = self.selector
         for point in sorted(self._points(), key=lambda each: each.rank, reverse=True):
             if selector.is_called(point, wanted) and selector.has_tags(point, wanted, selector.claim_wanted(wanted)):
@@ -560,19 +563,19 @@ class Search:
         return "none is similar" + (" among those up to asOf, so try a later time" if wanted.as_of else "")
 
 
-def _each(call: Callable[[A], B], among: Sequence[A]) -> list[B]:
-    return list(map(call, among)) if len(among) <= IN_TURN else for_each(call, among, READERS)
+def _each(call: Callable[[A], B], items: Sequence[A]) -> list[B]:
+    return list(map(call, items)) if len(items) <= IN_TURN else for_each(call, items, READERS)
 
 
 def _ambiguous(decision: Decision) -> NoneChosen:
     if rivals := decision.diverged:
-        how = "Select one with volumeID in a new VolumeRestore"
+        advice = "Select one with volumeID in a new VolumeRestore"
         if options := divergence.options(rivals):
             fields = "selector.site, or restore.site of a policy" if "--site" in options else "selector.tags"
-            how = f"Choose with {options} (in a manifest: {fields}); see docs/failback.md"
+            advice = f"Choose with {options} (in a manifest: {fields}); see docs/failback.md"
         return NoneChosen(
             "SelectorAmbiguous",
-            f"spec.source.bank.selector matches different volumes. {divergence.described(rivals, 'volume')}. {how}",
+            f"spec.source.bank.selector matches different volumes. {divergence.described(rivals, 'volume')}. {advice}",
         )
     shown = " and ".join(
         f"backup {each.key.backup_id} of volume {each.key.volume_id} (site {each.key.site}), of {each.at.isoformat()}"
@@ -580,9 +583,9 @@ def _ambiguous(decision: Decision) -> NoneChosen:
         for each in decision.rivals[:MAX_RIVALS_SHOWN]
     )
     sites, volumes = zip(*(each.volume for each in decision.rivals), strict=True)
-    tell = [name for name, of in (("volumeID", volumes), ("site", sites)) if len(set(of)) > 1]
+    selectors = [name for name, values in (("volumeID", volumes), ("site", sites)) if len(set(values)) > 1]
     return NoneChosen(
         "SelectorAmbiguous",
-        f"spec.source.bank.selector matches different volumes: {shown}. Select one with {' or '.join(tell)} in"
+        f"spec.source.bank.selector matches different volumes: {shown}. Select one with {' or '.join(selectors)} in"
         " a new VolumeRestore",
     )

@@ -1,7 +1,7 @@
-"""Decides which backup a selector means, and names the newer ones that it passes over. Pure functions.
+"""Decides which backup a selector means, and names the newer ones that it skips. Pure functions.
 
 "Newest" means the latest snapshot. A volume has the name of its newest readable backup up to asOf. Of several volumes
-that match, `bank.catalog.name_resolution` tells the current one.
+that match, `bank.catalog.name_resolution` selects the current one.
 """
 
 from __future__ import annotations
@@ -37,17 +37,17 @@ DIVERGED = "VolumesDiverged"
 NOT_ALL_SEARCHED = "NotAllSearched"
 
 LOCKED = frozenset({"BankKeyMissing", "BankKeyWrong", "BankKeyRetired"})
-"""The reasons of a backup that another key would open."""
+"""The error reasons which mean that another encryption key would open the backup."""
 DAMAGED = "a check or a restore drill found it damaged"
 MOST_WARNINGS = 8
 
 Volume = tuple[str, str]
-"""Site and id."""
+"""The site and the volume ID."""
 
 
 @dataclass(frozen=True, slots=True)
 class Point:
-    """One backup, as far as the choice depends on it."""
+    """The part of a backup's manifest that a selector needs. `name` and `metadata` are those of the volume."""
 
     key: PointKey
     at: datetime
@@ -56,24 +56,23 @@ class Point:
     backup_name: str = ""
     tags: Mapping[str, str] = field(default_factory=dict)
     metadata: Mapping[str, str] = field(default_factory=dict)
-    """Of the volume."""
     unreadable: Unreadable | None = None
     fault: str = ""
     """Why it must not be restored, although it can be read."""
     is_future: bool = False
-    """True if its time is not believed. It then counts as the oldest."""
+    """True if its time is too far in the future to be trusted. It then counts as the oldest."""
     fingerprint: str = ""
     """See `Manifest.fingerprint`. Empty if it is not known."""
     owner: str = field(default="", compare=False)
-    """`lineage.owner_of` its tags, which `lean` removes."""
-    # A search asks for these several times of each of thousands of backups.
+    """The namespace or project (`lineage.owner_of`). It is a field because `trim_point` removes those tags."""
+    # Computed once: a search reads these several times for each of thousands of backups.
     claims: tuple[tuple[str, str] | None, ...] = field(init=False, compare=False, repr=False)
-    """Its claim, and the one that its volume was created for."""
+    """The backup's PVC, and the PVC that its volume was created for."""
     origin: str = field(init=False, compare=False, repr=False)
 
     def __post_init__(self) -> None:
-        claims = lineage.claim_of(self.tags, self.metadata), lineage.claim_of({}, self.metadata)
-        object.__setattr__(self, "claims", claims)
+        pvcs = lineage.claim_of(self.tags, self.metadata), lineage.claim_of({}, self.metadata)
+        object.__setattr__(self, "claims", pvcs)
         object.__setattr__(self, "owner", self.owner or lineage.owner_of(self.tags))
         object.__setattr__(self, "origin", lineage.origin_of(self.key.volume_id, self.metadata))
 
@@ -97,7 +96,7 @@ class Point:
 
     @property
     def last_claim(self) -> tuple[str, str] | None:
-        """Its claim, or else the one that its volume was created for."""
+        """The backup's PVC, or else the PVC that its volume was created for."""
         return self.claims[0] or self.claims[1]
 
     @property
@@ -117,18 +116,17 @@ class Point:
 
     def __str__(self) -> str:
         name = self.name if len(self.name) <= 80 else f"{self.name[:79]}…"  # it comes from a manifest
-        about = f"(site {self.key.site}), begun" if self.unreadable else f"({name!r}), of"
-        return f"backup {self.key.backup_id} of volume {self.key.volume_id} {about} {self.at.isoformat()}"
+        detail = f"(site {self.key.site}), begun" if self.unreadable else f"({name!r}), of"
+        return f"backup {self.key.backup_id} of volume {self.key.volume_id} {detail} {self.at.isoformat()}"
 
 
 def lineage_in(metadata: Mapping[str, str]) -> dict[str, str]:
-    """The part of a volume's metadata that a choice depends on."""
     names = (*lineage.MARKS, lineage.CSI_CLAIM_NAMESPACE, lineage.CSI_CLAIM_NAME)
     return {name: metadata[name] for name in names if name in metadata}
 
 
 def lean(point: Point, tags: Iterable[str] = ()) -> Point:
-    """The backup with only these tags and those of its claim. Thousands are kept in memory."""
+    """Return the backup with only `tags` and the tags of its PVC, because thousands are kept in memory."""
     names = (*tags, lineage.CLAIM_NAMESPACE_TAG, lineage.CLAIM_NAME_TAG, lineage.UNBOUND_TAG)
     kept = {name: point.tags[name] for name in names if name in point.tags}
     return replace(point, tags=kept, metadata=lineage_in(point.metadata))
@@ -143,8 +141,8 @@ def claim_wanted(wanted: BackupSelector) -> tuple[str, str] | None:
 
 
 def has_tags(point: Point, wanted: BackupSelector, claim: tuple[str, str] | None = None) -> bool:
-    """True if tags and backupName match. A backup has the two tags of its claim, or of `claim`, even if only its
-    volume's metadata names it."""
+    """Return True if the tags and backupName match. The backup counts as having the two tags of its PVC, even if only
+    its volume's metadata names the PVC. `claim` is a PVC to assume instead."""
     tags = dict(point.tags)
     if claim := claim or point.claim:
         tags[lineage.CLAIM_NAMESPACE_TAG], tags[lineage.CLAIM_NAME_TAG] = claim
@@ -153,12 +151,12 @@ def has_tags(point: Point, wanted: BackupSelector, claim: tuple[str, str] | None
 
 
 def is_called(newest: Point, wanted: BackupSelector) -> bool:
-    """True if the volume with this newest backup has the wanted name, and has or had the wanted claim."""
+    """Return True if the volume with this newest backup has the wanted name, and has or had the wanted PVC."""
     return wanted.volume_name in (None, newest.name) and claim_wanted(wanted) in (None, *newest.claims)
 
 
 def by_volume(points: Iterable[Point]) -> dict[Volume, list[Point]]:
-    """The readable backups of each volume, the newest first."""
+    """Return the readable backups of each volume, the newest first."""
     found: dict[Volume, list[Point]] = {}
     for point in sorted((each for each in points if not each.unreadable), key=lambda each: each.rank, reverse=True):
         found.setdefault(point.volume, []).append(point)
@@ -180,60 +178,62 @@ class Decision:
 
 
 def choose(points: Iterable[Point], wanted: BackupSelector) -> Decision:
-    """Decides among these backups, which must have the wanted site and volume id."""
+    """Choose the backup that the selector means. All `points` must have the wanted site and volume ID."""
     points = _concerned([each for each in points if is_in_time(each, wanted)], wanted)
     volumes = by_volume(points)
-    fitting = by_volume(each for each in points if has_tags(each, wanted))
-    holders = {volume: _holder(own, volumes[volume]) for volume, own in fitting.items()}
-    line = joined(each for volume, each in holders.items() if wanted.volume_name in (None, volumes[volume][0].name))
-    if named := current(line):
-        line = _with_heirs(line, named, holders.values())
-    left, spoiled = list(line), list[Point]()
-    while holder := current(left):
-        own = fitting[holder.site, holder.id]
+    matching = by_volume(each for each in points if has_tags(each, wanted))
+    candidates = {volume: _holder(own, volumes[volume]) for volume, own in matching.items()}
+    namesakes = joined(
+        each for volume, each in candidates.items() if wanted.volume_name in (None, volumes[volume][0].name)
+    )
+    if named := current(namesakes):
+        namesakes = _with_heirs(namesakes, named, candidates.values())
+    remaining, damaged = list(namesakes), list[Point]()
+    while namesake := current(remaining):
+        own = matching[namesake.site, namesake.id]
         if chosen := next((each for each in own if not each.fault), None):
-            ours = {(each.site, each.id) for each in line}
-            passed = [*spoiled, *_newer(points, chosen, ours, wanted)]
+            ours = {(each.site, each.id) for each in namesakes}
+            skipped = [*damaged, *_newer(points, chosen, ours, wanted)]
             # An unreadable backup may be of any volume that no readable one shows to be another.
-            locked = (it for it in passed if it.is_locked and (it.volume in ours or it.volume not in volumes))
-            strangers = [own for volume, own in volumes.items() if volume not in ours]
+            locked = (it for it in skipped if it.is_locked and (it.volume in ours or it.volume not in volumes))
+            others = [own for volume, own in volumes.items() if volume not in ours]
             warnings = (
-                *followed(holder, left, "volume", by_claim=claim_wanted(wanted) is not None),
-                *_successors(holder, [own for own in strangers if has_tags(own[0], wanted, claim_wanted(wanted))]),
-                *_diverged_elsewhere(holder, [own for own in volumes.values() if own[0].origin == chosen.origin]),
-                *passed_over((each, _why_not(each, chosen, wanted)) for each in passed),
+                *followed(namesake, remaining, "volume", by_claim=claim_wanted(wanted) is not None),
+                *_successors(namesake, [own for own in others if has_tags(own[0], wanted, claim_wanted(wanted))]),
+                *_diverged_elsewhere(namesake, [own for own in volumes.values() if own[0].origin == chosen.origin]),
+                *passed_over((each, _why_not(each, chosen, wanted)) for each in skipped),
             )
             newest_locked = max(locked, key=lambda it: it.rank, default=None)
             return Decision(chosen, locked=newest_locked, warnings=bounded(warnings))
-        spoiled += own
-        left = [each for each in left if are_related(holder, each)]
-    open_ones = not_replaced(left)
-    left = open_ones if len(open_ones) > 1 else left
-    rivals = sorted((fitting[each.site, each.id][0] for each in left), key=lambda each: each.rank, reverse=True)
-    are_copies = all(are_related(left[0], each) for each in left[1:])
-    return Decision(rivals=tuple(rivals), are_copies=are_copies, diverged=tuple(left) if are_copies else ())
+        damaged += own
+        remaining = [each for each in remaining if are_related(namesake, each)]
+    unreplaced = not_replaced(remaining)
+    remaining = unreplaced if len(unreplaced) > 1 else remaining
+    rivals = sorted((matching[each.site, each.id][0] for each in remaining), key=lambda each: each.rank, reverse=True)
+    are_copies = all(are_related(remaining[0], each) for each in remaining[1:])
+    return Decision(rivals=tuple(rivals), are_copies=are_copies, diverged=tuple(remaining) if are_copies else ())
 
 
 def _concerned(points: list[Point], wanted: BackupSelector) -> list[Point]:
-    """Leaves out the volumes that can change neither the choice nor a warning, as they may be thousands. Those stay that
-    have or had the name or the claim, share a claim or a line with one of those, or have an unreadable backup."""
-    claim = claim_wanted(wanted)
-    if claim is None and wanted.volume_name is None:
+    """Drop the volumes that can change neither the choice nor a warning, as they may be thousands. Keep those that have
+    or had the name or the PVC, share a PVC or a lineage with such a volume, or have an unreadable backup."""
+    pvc = claim_wanted(wanted)
+    if pvc is None and wanted.volume_name is None:
         return points
-    near = [each for each in points if (claim in each.claims if claim else each.name == wanted.volume_name)]
+    near = [each for each in points if (pvc in each.claims if pvc else each.name == wanted.volume_name)]
     volumes = {each.volume for each in near}
-    claims = {one for each in points if each.volume in volumes for one in each.claims} - {None}
-    if claims != {claim}:
-        volumes |= {each.volume for each in points if not claims.isdisjoint(each.claims)}
+    pvcs = {one for each in points if each.volume in volumes for one in each.claims} - {None}
+    if pvcs != {pvc}:
+        volumes |= {each.volume for each in points if not pvcs.isdisjoint(each.claims)}
     origins = {each.origin for each in points if each.volume in volumes}
     volumes |= {each.volume for each in points if each.unreadable or each.origin in origins}
     return [each for each in points if each.volume in volumes]
 
 
-def _holder(fitting: Sequence[Point], every: Sequence[Point]) -> Holder:
-    newest = fitting[0]
+def _holder(matching: Sequence[Point], every: Sequence[Point]) -> Holder:
+    newest = matching[0]
     times = [newest.at, min(each.at for each in every)]
-    bound = (each.at for each in fitting if lineage.CLAIM_NAME_TAG in each.tags and each.claim == newest.last_claim)
+    bound = (each.at for each in matching if lineage.CLAIM_NAME_TAG in each.tags and each.claim == newest.last_claim)
     found = holder_of(*newest.volume, times, {newest.key.volume_id: newest.metadata})
     owners = tuple(dict.fromkeys(each.owner for each in every if each.owner))
     states = tuple(State(each.at, each.fingerprint) for each in every if each.rank <= newest.rank)
@@ -241,38 +241,38 @@ def _holder(fitting: Sequence[Point], every: Sequence[Point]) -> Holder:
 
 
 def lines_of(points: Iterable[Point]) -> Iterator[list[Holder]]:
-    """The volumes of each line that has several, the oldest first."""
-    lines: dict[str, list[list[Point]]] = {}
+    """Return the volumes of each lineage that has several, the oldest first."""
+    lineages: dict[str, list[list[Point]]] = {}
     for own in by_volume(points).values():
-        lines.setdefault(own[0].origin, []).append(own)
-    return (joined(_holder(own, own) for own in line) for line in lines.values() if len(line) > 1)
+        lineages.setdefault(own[0].origin, []).append(own)
+    return (joined(_holder(own, own) for own in group) for group in lineages.values() if len(group) > 1)
 
 
 def diverged(points: Iterable[Point]) -> dict[Volume, Warned]:
-    """A warning for each volume that has diverged from one in another place, whatever their names are."""
+    """Return a warning for each volume that has diverged from one in another place, whatever their names are."""
     found: dict[Volume, Warned] = {}
-    for line in lines_of(points):
-        heads = not_replaced(line) if any(are_apart(line[0], each) for each in line) else []
+    for namesakes in lines_of(points):
+        heads = not_replaced(namesakes) if any(are_apart(namesakes[0], each) for each in namesakes) else []
         if rivals := [one for one in heads if any(have_diverged(one, other) for other in heads)]:
             text = f"several volumes continue the same data. {described(rivals, 'volume')}"
             found |= {(each.site, each.id): Warned(DIVERGED, text) for each in rivals}
     return found
 
 
-def _diverged_elsewhere(holder: Holder, related: Iterable[Sequence[Point]]) -> list[Warned]:
-    """Warns of a diverged volume that the selector does not match, such as one with another name."""
-    found = diverged(each for own in related for each in own).get((holder.site, holder.id))
+def _diverged_elsewhere(namesake: Holder, related: Iterable[Sequence[Point]]) -> list[Warned]:
+    """Return a warning about a diverged volume that the selector does not match, such as one with another name."""
+    found = diverged(each for own in related for each in own).get((namesake.site, namesake.id))
     return [found] if found else []
 
 
-def _with_heirs(line: Sequence[Holder], named: Holder, holders: Iterable[Holder]) -> list[Holder]:
-    """Adds the volumes that were restored into the claim of `named`, and those that have that claim in another
+def _with_heirs(namesakes: Sequence[Holder], named: Holder, candidates: Iterable[Holder]) -> list[Holder]:
+    """Add the volumes that were restored into the PVC of `named`, and those that have that PVC in another
     place. They have other names, such as restored-UID."""
-    known = {(each.site, each.id) for each in line}
-    others = [it for it in holders if it.claim == named.claim and (it.site, it.id) not in known]
+    known = {(each.site, each.id) for each in namesakes}
+    others = [it for it in candidates if it.claim == named.claim and (it.site, it.id) not in known]
     if named.claim is None or not others:
-        return list(line)
-    every = joined([*line, *others])
+        return list(namesakes)
+    every = joined([*namesakes, *others])
     named = next(each for each in every if (each.site, each.id) == (named.site, named.id))
     if any(have_diverged(each, named) for each in every):
         return [each for each in every if (each.site, each.id) in known or are_related(each, named)]
@@ -280,19 +280,19 @@ def _with_heirs(line: Sequence[Holder], named: Holder, holders: Iterable[Holder]
 
 
 def _newer(points: Sequence[Point], chosen: Point, ours: set[Volume], wanted: BackupSelector) -> Iterator[Point]:
-    """The newer backups that match, or might."""
-    claim = claim_wanted(wanted)
+    """Yield the backups that are newer than `chosen` and match, or might."""
+    pvc = claim_wanted(wanted)
     newest = {volume: own[0] for volume, own in by_volume(points).items()}
     for point in (each for each in points if each.is_newer_than(chosen)):
         if point.unreadable:
-            other = newest.get(point.volume) if claim and point.volume not in ours else None
-            if other is None or other.last_claim in (None, claim):
+            other = newest.get(point.volume) if pvc and point.volume not in ours else None
+            if other is None or other.last_claim in (None, pvc):
                 yield point
         elif point.volume in ours and has_tags(point, wanted):
             yield point
-        elif claim and has_tags(point, wanted, claim):
-            # The claim's own volume, or a later one, after it has left the claim. Not an earlier one that is retained.
-            is_later = point.last_claim == claim and point.volume not in ours and not _is_ancestor(point, chosen)
+        elif pvc and has_tags(point, wanted, pvc):
+            # The PVC's own volume, or a later one, after it has left the PVC. Not an earlier one that is retained.
+            is_later = point.last_claim == pvc and point.volume not in ours and not _is_ancestor(point, chosen)
             if point.volume == chosen.volume or is_later:
                 yield point
 
@@ -311,7 +311,8 @@ def _why_not(point: Point, chosen: Point, wanted: BackupSelector) -> str:
 
 
 def followed(holder: Holder, line: Sequence[Holder], kind: str, *, by_claim: bool = False) -> Iterator[Warned]:
-    """Warns if the name was taken from another volume or server. Only a claim proves that a restore was no copy."""
+    """Warn if the volume or server `holder` took its name from another of the namesakes in `line`. Only a selection by
+    PVC (`by_claim`) proves that a restore was no copy."""
     others = [
         it for it in line if it is not holder and not (by_claim and share_claim(holder, it) and are_related(holder, it))
     ]
@@ -325,27 +326,27 @@ def followed(holder: Holder, line: Sequence[Holder], kind: str, *, by_claim: boo
         )
 
 
-def _successors(holder: Holder, strangers: Iterable[Sequence[Point]]) -> Iterator[Warned]:
-    """Warns of the newest volume that may have replaced this one under another name."""
-    found = [own[0] for own in strangers if succeeds(_holder(own, own), holder)]
+def _successors(namesake: Holder, others: Iterable[Sequence[Point]]) -> Iterator[Warned]:
+    """Yield a warning about the newest of `others` that may have replaced the volume under another name."""
+    found = [own[0] for own in others if succeeds(_holder(own, own), namesake)]
     if found:
-        yield _superseded(holder, max(found, key=lambda each: each.rank))
+        yield _superseded(namesake, max(found, key=lambda each: each.rank))
 
 
-def _superseded(holder: Holder, by: Point) -> Warned:
+def _superseded(namesake: Holder, by: Point) -> Warned:
     return Warned(
-        VOLUME_SUPERSEDED, f"volume {holder.id} seems to have been replaced by a restored volume, which has {by}"
+        VOLUME_SUPERSEDED, f"volume {namesake.id} seems to have been replaced by a restored volume, which has {by}"
     )
 
 
 def superseded(points: Iterable[Point]) -> dict[Volume, Warned]:
-    """A warning for each volume whose place a restored one has taken."""
+    """Return a warning for each volume whose place a restored one has taken."""
     volumes = by_volume(points)
     groups: dict[object, list[Holder]] = {}
     for own in volumes.values():
-        holder = _holder(own, own)
-        for shared in filter(None, (holder.origins, own[0].name, holder.claim)):
-            groups.setdefault(shared, []).append(holder)
+        namesake = _holder(own, own)
+        for shared in filter(None, (namesake.origins, own[0].name, namesake.claim)):
+            groups.setdefault(shared, []).append(namesake)
     found = {}
     for group in map(joined, groups.values()):
         restored = [each for each in reversed(group) if each.is_restored]
@@ -356,13 +357,12 @@ def superseded(points: Iterable[Point]) -> dict[Volume, Warned]:
 
 
 def passed_over(reasons: Iterable[tuple[Point, str]]) -> list[Warned]:
-    """A warning for each of these backups, the newest first."""
     ordered = sorted(reasons, key=lambda each: each[0].rank, reverse=True)
-    return [Warned(PASSED_OVER, f"the newer {point}, is skipped: {why}") for point, why in ordered]
+    return [Warned(PASSED_OVER, f"the newer {point}, is skipped: {reason}") for point, reason in ordered]
 
 
 def bounded(warnings: Iterable[Warned]) -> tuple[Warned, ...]:
-    """At most MOST_WARNINGS, which a status has room for. The last one counts those that are left out."""
+    """Return at most `MAX_WARNINGS` distinct warnings, to fit in a status. The last one counts any omitted ones."""
     found = tuple(dict.fromkeys(warnings))
     if len(found) <= MOST_WARNINGS:
         return found
@@ -371,7 +371,7 @@ def bounded(warnings: Iterable[Warned]) -> tuple[Warned, ...]:
 
 
 def needs_key(locked: Point, older: str) -> InvalidSpec:
-    """The error that stops a restore. `older` says how to restore the older data all the same."""
+    """Return the error for a newer backup that needs an encryption key. `older` says how to restore older data."""
     assert locked.unreadable is not None
     return InvalidSpec(
         f"the newer {locked}, may match, and needs an encryption key: {locked.unreadable.message}. To restore older"

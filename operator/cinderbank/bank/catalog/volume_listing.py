@@ -1,7 +1,7 @@
 """Lists the backups of a site by volume, in 34 bytes for each.
 
-Seals are in the order of time, and a LIST returns 1000. A listing that turns out to be long is cut into ranges of ids,
-which are listed in parallel.
+Commit records are in the order of time, and a LIST returns 1000. A listing that turns out to be long is cut into ranges
+of ids, which are listed in parallel.
 """
 
 from __future__ import annotations
@@ -28,20 +28,18 @@ from cinderbank.facts import BackupId, VolumeId
 
 MOST_BACKUPS = 1_000_000
 MOST_VOLUMES = 20_000
-"""Of one site. A search keeps some 2 kB for each."""
+"""A search needs about 2 kB for each volume."""
 FEW_BACKUPS = 2_000
-"""So many are listed in one go."""
+"""Up to this many backups are listed as one range."""
 RANGES = 8
 RANGE_BACKUPS = 25_000
-"""After so many the rest of a range is cut again."""
+"""After this many backups, the rest of a range is split again."""
 ID_BYTES, UUID_BYTES = 26, 36
 END = "8"
 """Sorts after every id."""
 
 
 class TooManyError(InvalidSpec):
-    """More than MOST_BACKUPS or MOST_VOLUMES."""
-
     default_reason = "SelectorTooWide"
 
 
@@ -64,7 +62,7 @@ class Ids:
         return self[self.before(backup_id)] == backup_id
 
     def before(self, text: str) -> int:
-        """The number of ids that sort before this text."""
+        """Return the number of IDs that sort before `text`."""
         count = len(self)
         return count if not count or self[count - 1] < text else bisect_left(self, text)
 
@@ -74,75 +72,74 @@ class Ids:
 
 @dataclass(slots=True)
 class VolumeListing:
-    """The backups of one volume. VOID seals are included, as in `listing.sealed_keys`."""
+    """The backups of one volume, including void commit records. A `place` is an index into `ids`."""
 
     site: str
     volume_id: VolumeId
     ids: Ids = field(default_factory=Ids)
     seconds: array[float] = field(default_factory=lambda: array("d"))
-    """When the store received each seal. NaN if it does not say."""
+    """The Unix time at which the store received each commit record, or NaN if the store does not report it."""
 
     def key(self, place: int) -> SealKey:
         return SealKey(self.site, self.ids[place], self.volume_id)
 
     def newest_first(self, before: str = END) -> Iterator[SealKey]:
-        """The backups whose ids sort before this text."""
+        """Return the keys of the backups whose IDs sort before `before`, the newest first."""
         return map(self.key, reversed(range(self.ids.before(before))))
 
     def sealed_at(self, place: int) -> datetime | None:
         return None if math.isnan(seconds := self.seconds[place]) else datetime.fromtimestamp(seconds, UTC)
 
     def with_backup(self, backup_id: BackupId, sealed_at: datetime | None) -> VolumeListing:
-        """A listing that also has this backup. This one is not changed, as other threads may read it."""
+        """Return a copy with this backup, committed at `sealed_at`. Other threads may still read the original."""
         if backup_id in self.ids:
             return self
-        place, packed, seconds = self.ids.before(backup_id), self.ids.packed[:], self.seconds[:]
-        packed[place * ID_BYTES : place * ID_BYTES] = backup_id.encode()
-        seconds.insert(place, _seconds(sealed_at))
+        index, packed, seconds = self.ids.before(backup_id), self.ids.packed[:], self.seconds[:]
+        packed[index * ID_BYTES : index * ID_BYTES] = backup_id.encode()
+        seconds.insert(index, _seconds(sealed_at))
         return VolumeListing(self.site, self.volume_id, Ids(packed), seconds)
 
 
 @dataclass(slots=True)
 class SiteListing:
-    """The backups of one site."""
-
     site: str
     volumes: dict[VolumeId, VolumeListing] = field(default_factory=dict)
     deleted: Ids = field(default_factory=Ids)
     """The sessions that have a tombstone."""
 
     def shelf(self, volume_id: VolumeId) -> VolumeListing:
+        """Return the listing of one volume, which is empty if it has no backups."""
         return self.volumes.get(volume_id) or VolumeListing(self.site, volume_id)
 
 
 @dataclass(slots=True)
 class _Range:
-    """The seals with ids after `after`, up to and with `last`."""
+    """The commit records with IDs after `after`, up to and including `last`."""
 
     after: str
     last: str
     names: bytearray = field(default_factory=bytearray)
-    """Backup id and volume id of each."""
+    """The backup ID and volume ID of each record, concatenated."""
     seconds: array[float] = field(default_factory=lambda: array("d"))
     deleted: Ids = field(default_factory=Ids)
     stopped_at: str = ""
     """The last id that was listed, if more follow."""
 
     def backups(self) -> Iterator[tuple[BackupId, VolumeId, float]]:
-        """Those without a tombstone."""
+        """Yield the ID, volume ID and commit time of each backup without a tombstone."""
         size, deleted = ID_BYTES + UUID_BYTES, iter(self.deleted)
-        tomb: str = ""
-        for place, seconds in enumerate(self.seconds):
-            name = self.names[place * size : (place + 1) * size].decode()
+        tombstone: str = ""
+        for index, seconds in enumerate(self.seconds):
+            name = self.names[index * size : (index + 1) * size].decode()
             backup_id = BackupId(name[:ID_BYTES])
-            while tomb < backup_id:
-                tomb = next(deleted, END)
-            if tomb != backup_id:
+            while tombstone < backup_id:
+                tombstone = next(deleted, END)
+            if tombstone != backup_id:
                 yield backup_id, VolumeId(name[ID_BYTES:]), seconds
 
 
 def keys(store: ObjectStore, site: str, now: datetime, since: datetime | None = None) -> Iterator[SealKey]:
-    """Yield the keys of the seals without a tombstone, in no order. Memory does not grow with their number."""
+    """Yield the keys of the commit records without a tombstone, in no order, at constant memory."""
     # "/" sorts before every digit, so this text sorts just before the first id of that time.
     after = "" if since is None else listing.first_id(since)[:-1] + "/"
     for part in _ranges(store, site, now, None, after):
@@ -150,7 +147,7 @@ def keys(store: ObjectStore, site: str, now: datetime, since: datetime | None = 
 
 
 def of_site(store: ObjectStore, site: str, now: datetime, volume_id: VolumeId | None = None) -> SiteListing:
-    """List the seals without a tombstone, of all volumes or of one. Raises TooManyError, and what the store raises."""
+    """List a site's backups, of all volumes or of one. Raises `SiteTooLargeError`, and what the store raises."""
     done, count = [], 0
     with closing(_ranges(store, site, now, volume_id)) as ranges:
         for part in ranges:
@@ -161,7 +158,7 @@ def of_site(store: ObjectStore, site: str, now: datetime, volume_id: VolumeId | 
 
 
 def of_small_site(store: ObjectStore, site: str) -> SiteListing | None:
-    """As `of_site`; None if the site has more than FEW_BACKUPS."""
+    """List a site's backups, or return None if it has more than `SMALL_SITE_BACKUPS`."""
     part = _fill(store, site, None, _Range("", END), FEW_BACKUPS)
     return None if part.stopped_at else _by_volume(site, [part])
 
@@ -179,28 +176,28 @@ def _ranges(
                 yield filled
 
 
-def _fill(store: ObjectStore, site: str, volume_id: VolumeId | None, part: _Range, most: int) -> _Range:
+def _fill(store: ObjectStore, site: str, volume_id: VolumeId | None, part: _Range, limit: int) -> _Range:
     count, last = 0, ""
-    for key, sealed_at in listing.list_seals(store, site, part.after):
+    for key, committed_at in listing.list_seals(store, site, part.after):
         if key is None:
             continue
         if key.backup_id > part.last:
             break
-        if count >= most and key.backup_id != last:
+        if count >= limit and key.backup_id != last:
             part.stopped_at = last
             break
         count, last = count + 1, key.backup_id
         if volume_id in (None, key.volume_id):
             part.names += (key.backup_id + key.volume_id).encode()
-            part.seconds.append(_seconds(sealed_at))
+            part.seconds.append(_seconds(committed_at))
     end = part.stopped_at or part.last
-    for deleted, _ in takewhile(lambda tomb: tomb[0] <= end, state.tombs(store, site, part.after)):
+    for deleted, _ in takewhile(lambda tombstone: tombstone[0] <= end, state.tombs(store, site, part.after)):
         part.deleted.append(deleted)
     return part
 
 
 def _rest(part: _Range, now: datetime) -> list[_Range]:
-    """Cut what is left of a range into ranges of equal time."""
+    """Split the unlisted remainder of a range into ranges of equal duration."""
     if not part.stopped_at:
         return []
     low = listing.begun_at(part.stopped_at)
@@ -211,7 +208,7 @@ def _rest(part: _Range, now: datetime) -> list[_Range]:
 
 
 def _by_volume(site: str, parts: list[_Range]) -> SiteListing:
-    """Empties `parts`, to free their memory early."""
+    """Merge the ranges into one listing by volume. Empties `parts`, to free their memory early."""
     found = SiteListing(site)
     parts.sort(key=lambda each: each.after, reverse=True)
     while parts:
@@ -232,5 +229,5 @@ def _seconds(moment: datetime | None) -> float:
 
 
 def running(store: ObjectStore, site: str) -> frozenset[BackupId]:
-    """The sessions that have an intent."""
+    """Return the IDs of the site's sessions that have an intent."""
     return frozenset(BackupId(name) for name, _ in state.intents(store, site) if layout.is_backup_id(name))

@@ -1,12 +1,12 @@
-"""Starts and commits the session that writes a backup. incremental.py has the functions for its base.
+"""Starts and commits the session that writes a backup (rules W1 to W7 in docs/bank-format.md).
 
     W1 PUT the intent             before any chunk; it pins the base (`choose_base`)
-    W2 check the base             its chunks are reused only when it is sealed, whole and not deleted (`open_base`)
-    W3 PUT chunks                 the transfer; chunks that the base has are not stored again (`Base.lent`)
+    W2 check the base             it is reused only if it is committed, intact and not deleted (`open_base`)
+    W3 PUT chunks                 the transfer; chunks that the base has are not stored again (`BaseBackup.lent`)
     W4 PUT index parts, manifest  the transfer
-    W5 GET the intent             missing, or another one: the session was ended, never seal it
+    W5 GET the intent             missing, or another one: the session was ended, never commit it
        GET the tombstone          present: the same
-    W6 PUT the seal               create-only; then read back seal and manifest, and check for a tombstone
+    W6 PUT the commit record      create-only; then read back the record and the manifest, and check for a tombstone
     W7 DELETE the intent
 
 To end a session, its tombstone is written before its intent is deleted. So a missing intent may be created, unless
@@ -45,21 +45,18 @@ def open_session(
     volume_id: VolumeId,
     choose_bases: Callable[[], tuple[BaseRef, ...]] = tuple,
 ) -> None:
-    """Write the intent of a session (W1). Idempotent. Raises SourceGone (SessionBroken) once the session was sealed,
-    discarded or ended.
-
-    `choose_bases` is called only when there is no intent yet: what a session has pinned never changes.
-    """
+    """Write the intent of a session (W1). Idempotent. Raises SourceGone (SessionBroken) once the session was committed,
+    discarded or ended. `choose_bases` is called only if there is no intent yet, so the pins never change."""
     if state.has_tomb(store, site, backup_id) or state.read_seal(store, site, backup_id):
         raise _broken(backup_id, "it was already closed")
-    known = state.read_intent(store, site, backup_id)
-    if known is None:
+    existing = state.read_intent(store, site, backup_id)
+    if existing is None:
         intent = Intent(volume_id, choose_bases())
         key = layout.intent(site, backup_id)
         if store.put(key, intent.dump(), if_absent=True):
             return
-        known = state.read_intent(store, site, backup_id)
-    if known is None or known.volume_id != volume_id:
+        existing = state.read_intent(store, site, backup_id)
+    if existing is None or existing.volume_id != volume_id:
         raise _broken(backup_id, f"its intent does not belong to volume {volume_id}")
 
 
@@ -73,24 +70,26 @@ def seal(
     """Commit a backup (W5 to W7) and return the digest of its manifest. Idempotent. Raises SourceGone (SessionBroken),
     DataCorrupt (ManifestNotEncrypted when the manifest is plain although `keys` would have encrypted it), InvalidSpec
     (BankKeyMissing, BankKeyWrong) when `keys` do not decrypt the manifest."""
-    there = state.read_seal(store, *key)
-    sealed_digest = there.seal.manifest_digest if there is not None and there.is_ok else None
-    read = state.read_manifest(store, *key, keys, sealed_digest=sealed_digest)
-    if read is None:
+    existing = state.read_seal(store, *key)
+    committed_digest = existing.seal.manifest_digest if existing is not None and existing.is_ok else None
+    loaded = state.read_manifest(store, *key, keys, sealed_digest=committed_digest)
+    if loaded is None:
         raise _broken(key.backup_id, "its manifest is gone")
-    manifest, digest = read
-    name, seal_name = layout.manifest(*key), layout.seal(*key)
+    manifest, digest = loaded
+    name, record_key = layout.manifest(*key), layout.seal(*key)
     if problem := state.why_not_ours(name, keys, encrypted=manifest.hash_key is not None):
         raise DataCorrupt(problem, reason="ManifestNotEncrypted")
-    if there is None:
+    if existing is None:
         _require_pins(store, key, manifest.intent_id)
-        claim = claim_of(store, manifest, keys, lock, now)
+        declared = claim_of(store, manifest, keys, lock, now)
         body = _manifest_body(key, name, digest, store.get(name, MAX_MANIFEST_BYTES))
-        under(store, claim, now()).put(layout.second(name), body)
-        # It may return False for our own first attempt, whose response was lost: the read below decides.
-        under(store, claim, now()).put(seal_name, seal_of(manifest, digest, claim).dump(), if_absent=True)
-    claim = _prove(store, key, digest).lock
-    under(store, claim if lock else None, now()).put(layout.second(seal_name), seal_of(manifest, digest, claim).dump())
+        under(store, declared, now()).put(layout.second(name), body)
+        # `put` may return False for our own first attempt, whose response was lost: `_verify_commit` decides.
+        under(store, declared, now()).put(record_key, seal_of(manifest, digest, declared).dump(), if_absent=True)
+    declared = _prove(store, key, digest).lock
+    under(store, declared if lock else None, now()).put(
+        layout.second(record_key), seal_of(manifest, digest, declared).dump()
+    )
     state.delete_intent(store, *key.session)
     return digest
 
@@ -98,54 +97,57 @@ def seal(
 def claim_of(
     store: ObjectStore, manifest: Manifest, keys: Keyring | None, lock: Lock | None, now: Callable[[], datetime]
 ) -> LockClaim | None:
-    """Return what the seal of this backup may claim. Mostly its transfer has locked all. If that was too long ago, in
-    another bucket, or before the bank had `lock`, this locks each object now."""
+    """Ensure that the backup has the Object Lock that `lock` requires, and return the declaration for its commit
+    record. Usually the transfer has locked all objects. If that was too long ago, in another bucket, or before the bank
+    had `lock`, lock each object now."""
     if lock is None:
         return None
-    if claim := reliable_claim(versioned(store), manifest, lock.least(now()), locks_new_keys=True):
-        return claim
-    about = manifest.description
-    retention, reader = lock.of_backup(about.volume_id, now()), BackupReader(store, about.site, manifest, keys)
+    if declared := reliable_claim(versioned(store), manifest, lock.least(now()), locks_new_keys=True):
+        return declared
+    description = manifest.description
+    retention, reader = (
+        lock.of_backup(description.volume_id, now()),
+        BackupReader(store, description.site, manifest, keys),
+    )
     shared = lock_whole(versioned(store), manifest, reader.entries(), retention, keys)
     return LockClaim(retention, now(), shared)
 
 
 def seal_of(manifest: Manifest, digest: str, claim: LockClaim | None = None) -> Seal:
-    """Return the seal of this manifest. For one claim its bytes are always the same, whoever writes it."""
-    about = manifest.description
+    """Return the commit record, with the lock declaration `claim`. Equal arguments always give equal bytes."""
+    description = manifest.description
     return Seal(
         SEAL_OK,
         digest,
-        about.size_bytes,
-        about.stored_bytes,
+        description.size_bytes,
+        description.stored_bytes,
         manifest.zero_bytes,
-        about.reused_bytes,
-        about.base_id,
+        description.reused_bytes,
+        description.base_id,
         encrypted=manifest.hash_key is not None,
         lock=claim,
     )
 
 
 def _require_pins(store: ObjectStore, key: SealKey, intent_id: str | None) -> None:
-    """Check that the intent exists, that it is the one that pinned what this backup has borrowed, and that there is no
-    tombstone (W5).
+    """Raise SourceGone unless the intent that pinned the reused chunks still exists and there is no tombstone (W5).
 
-    The manifest MUST exist before: a discard writes its tombstone and then looks for a manifest, so one of the two sees
-    the other. Otherwise a session whose chunks are being deleted could get a seal, and other backups could borrow these
-    chunks where its tombstone is lost.
+    The manifest must exist already: a discard writes its tombstone and then checks for a manifest, so one of the two
+    sees the other. Otherwise a session whose chunks are being deleted could be committed, and other backups could reuse
+    these chunks if its tombstone is lost.
     """
     intent = state.read_intent(store, *key.session)
     if intent is None:
         raise _broken(key.backup_id, "its intent is gone")
     if intent_id not in (None, intent.intent_id):
-        why = "its intent was lost, and written again after it had reused chunks"
-        raise _broken(key.backup_id, why)
+        cause = "its intent was lost, and written again after it had reused chunks"
+        raise _broken(key.backup_id, cause)
     if state.has_tomb(store, *key.session):
         raise _broken(key.backup_id, "it was deleted in the meantime")
 
 
 def _manifest_body(key: SealKey, name: str, digest: str, body: bytes | None) -> bytes:
-    """Return the object at the manifest's key. Raises DataCorrupt when it is not that of `digest` any more."""
+    """Return the manifest `body`. Raises SourceGone if it is missing, DataCorrupt if it does not match `digest`."""
     if body is None:
         raise _broken(key.backup_id, "its manifest is gone")
     if object_digest(body) != digest:
@@ -155,7 +157,7 @@ def _manifest_body(key: SealKey, name: str, digest: str, body: bytes | None) -> 
 
 
 def _prove(store: ObjectStore, key: SealKey, digest: str) -> Seal:
-    """Check that seal and manifest are stored, and that there is no tombstone (W6). Returns the stored seal."""
+    """Return the stored commit record, after checking it, the manifest, and that there is no tombstone (W6)."""
     found = state.read_seal(store, *key)
     if found is None:
         raise _broken(key.backup_id, "its commit record is gone")
@@ -172,14 +174,14 @@ def _prove(store: ObjectStore, key: SealKey, digest: str) -> Seal:
     return found.seal
 
 
-def _broken(backup_id: BackupId, why: str) -> SourceGone:
-    return SourceGone(f"session {backup_id} of the bank has ended: {why}; make a new backup", reason="SessionBroken")
+def _broken(backup_id: BackupId, cause: str) -> SourceGone:
+    return SourceGone(f"session {backup_id} of the bank has ended: {cause}; make a new backup", reason="SessionBroken")
 
 
 BEAT_NAME = "cinderbank-beat"
 BEAT_SECONDS = 60.0
 VERSIONED_BEAT_SECONDS = 3600.0
-"""In a bucket with versions, where each heartbeat stays. A session counts as dead only after a day."""
+"""The interval in a versioned bucket, which keeps every heartbeat. A session counts as dead only after a day."""
 
 
 class HeartbeatWriter:
@@ -192,18 +194,18 @@ class HeartbeatWriter:
         self._last: dict[str, float] = {}
 
     def heartbeat(self, site: str, session: str) -> None:
-        """Write the heartbeat of a session or reader, unless that was done within a minute.
+        """Write the heartbeat of a session or reader, unless one was written within the heartbeat interval.
 
-        Idempotent. The heartbeat is deleted with the intent, or by a collection that finds it alone. On a full store
-        none is written, and no error is raised: running work must be able to finish there.
+        Idempotent. The heartbeat is deleted with the intent, or by garbage collection if it is orphaned. On a full
+        store none is written, and no error is raised: running work must be able to finish there.
         """
         key, now = layout.heartbeat(site, session), self._monotonic_seconds()
         pause_seconds = VERSIONED_BEAT_SECONDS if keeps_versions(self._store) else BEAT_SECONDS
         with self._lock:
-            young = {k: at for k, at in self._last.items() if now - at < pause_seconds}
-            if key in young:
+            recent = {k: at for k, at in self._last.items() if now - at < pause_seconds}
+            if key in recent:
                 return
         with suppress(StoreFull):
             self._store.put(key, to_json({}, BEAT_NAME))
         with self._lock:
-            self._last = {**young, key: now}
+            self._last = {**recent, key: now}

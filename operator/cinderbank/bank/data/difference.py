@@ -14,8 +14,7 @@ def are_comparable(one: BackupReader, other: BackupReader) -> bool:
 
 
 def bytes_to_fetch(reader: BackupReader, base: BackupReader) -> int | None:
-    """The stored size of the chunks and patches that an update from `base` fetches. None if
-    their hashes cannot be compared."""
+    """Return the stored size of what an update from `base` fetches, or None if the hashes cannot be compared."""
     if not are_comparable(reader, base):
         return None
     chunk_bytes = 0

@@ -1,4 +1,4 @@
-"""Writes heartbeats in the background. Without them a collection ends a session or a pin after a day."""
+"""Writes heartbeats in the background. Without them garbage collection ends a session or a pin after a day."""
 
 from __future__ import annotations
 
@@ -16,10 +16,10 @@ log = logging.getLogger(__name__)
 @contextmanager
 def heartbeats(write: Callable[[], None], every_seconds: float = BEAT_SECONDS) -> Iterator[None]:
     """Call `write` regularly while the block runs, also after a call has failed."""
-    over = threading.Event()
+    stopped = threading.Event()
 
     def write_regularly() -> None:
-        while not over.wait(every_seconds):
+        while not stopped.wait(every_seconds):
             try:
                 write()
             except CinderbankError as error:
@@ -30,5 +30,5 @@ def heartbeats(write: Callable[[], None], every_seconds: float = BEAT_SECONDS) -
     try:
         yield
     finally:
-        over.set()
+        stopped.set()
         thread.join()

@@ -42,11 +42,8 @@ UNREADABLE = redundancy.DAMAGE
 
 
 def choose_base(store: ObjectStore, site: str, volume_id: VolumeId) -> tuple[BaseRef, ...]:
-    """Return the newest backup of this volume at this site that is sealed and not deleted, as a tuple of one; else an
-    empty tuple.
-
-    Sends one LIST of the volume's own backups, then three small reads for each backup that is tried.
-    """
+    """Return a tuple with the newest committed backup of this volume at this site that is not deleted, if any. Sends
+    one LIST of the volume's backups, then three small reads for each candidate."""
     prefix = layout.backups_prefix(site, volume_id)
     for backup_id in sorted(state.sessions_below(store, prefix), reverse=True)[:CANDIDATES]:
         key = SealKey(site, backup_id, volume_id)
@@ -59,8 +56,7 @@ def choose_base(store: ObjectStore, site: str, volume_id: VolumeId) -> tuple[Bas
 def previous_backup(
     store: ObjectStore, site: str, volume_id: VolumeId, keys: Keyring | None
 ) -> BackupDescription | None:
-    """Return the description of the backup that `choose_base` would choose now; None when there is none or it cannot
-    be read."""
+    """Describe the backup that `choose_base` would choose now. Return None if there is none, or it is unreadable."""
     for ref in choose_base(store, site, volume_id):
         with suppress(*UNREADABLE):
             manifest = state.open_manifest(store, SealKey(site, ref.backup_id, volume_id), keys)
@@ -71,27 +67,27 @@ def previous_backup(
 def open_base(
     store: ObjectStore, ref: BaseRef, volume_id: VolumeId, geometry: Geometry, keys: BackupKeys | None = None
 ) -> Base | None:
-    """Check a base that our intent pins ALREADY (W2). Returns None when its chunks cannot be reused: it is deleted,
-    damaged or incompatible, or a damage report cannot be read.
+    """Open the base of an incremental backup. The caller must have pinned it first, so that garbage collection cannot
+    delete its chunks while we check them (rule W2 in docs/bank-format.md).
 
-    The tombstone is read last: so when a deletion writes a tombstone and then finds no seal, no session borrowed chunks
-    afterwards. A roll replaces a tombstone that was lost, or that is not copied yet. Raises only errors that say
-    nothing about the base: an outage, a missing right.
+    Return None if it is deleted, damaged or incompatible, or a damage report is unreadable. The tombstone is read last,
+    so if a deletion writes a tombstone and then finds no commit record, no session reuses chunks afterwards. A deletion
+    record stands in for a tombstone that is lost or not copied yet. Raises only errors that are unrelated to the base,
+    such as an outage or a missing permission.
     """
     if ref.volume_id not in (None, volume_id):
         return None
     try:
-        of_volume = read_rolls(store, ref.site, volume_id)
-        if any(ref.backup_id in roll.over for _, roll in of_volume):
+        records = read_rolls(store, ref.site, volume_id)
+        if any(ref.backup_id in record.over for _, record in records):
             return None
         key = SealKey(ref.site, ref.backup_id, volume_id)
         manifest = state.open_manifest(store, key, None if keys is None else keys.ring)
         if manifest is None or state.has_tomb(store, *key.session):
             return None
-        # Hashes under another key (or none) cannot be compared. Without this check unencrypted chunks would be reused in
-        # an encrypted backup, too.
-        ours = geometry.chunk_bytes, None if keys is None else keys.hash_key_id
-        if (manifest.geometry.chunk_bytes, manifest.hash_key) != ours:
+        # Hashes under different keys cannot be compared, and an encrypted backup must not reuse unencrypted chunks.
+        required = geometry.chunk_bytes, None if keys is None else keys.hash_key_id
+        if (manifest.geometry.chunk_bytes, manifest.hash_key) != required:
             return None
         reader = BackupReader(store, ref.site, manifest, None if keys is None else keys.ring)
         listing = ChunkListing(store)
@@ -104,7 +100,7 @@ def open_base(
 
 @dataclass(eq=False, repr=False)
 class Base:
-    """A backup whose chunks a new one may reuse. Memory: one index part and a ChunkListing. NOT thread-safe."""
+    """A backup whose chunks a new one may reuse. Memory: one index part and a ChunkListing. Not thread-safe."""
 
     _reader: BackupReader
     _geometry: Geometry
@@ -150,8 +146,8 @@ class Base:
     def _lent(self, entry: Entry) -> StoredChunk | None:
         if self._geometry.chunk_length(entry.index) != self._reader.geometry.chunk_length(entry.index):
             return None
-        has_our_blocks = self._geometry.block_bytes == self._reader.geometry.block_bytes
-        if entry.packs and not has_our_blocks:
+        same_block_size = self._geometry.block_bytes == self._reader.geometry.block_bytes
+        if entry.packs and not same_block_size:
             return None
         objects = self.manifest.objects(entry)
         for each in objects:
@@ -159,6 +155,6 @@ class Base:
                 return None
             if not self._listing.may_lend_object(*each, self._reader.keys):
                 return None
-        has_hashes = entry.hashes is not None and has_our_blocks and entry.hashes.number < self._geometry.object_count
+        has_hashes = entry.hashes is not None and same_block_size and entry.hashes.number < self._geometry.object_count
         hashes = self.manifest.resolved(entry.hashes) if entry.hashes and has_hashes else None
         return StoredChunk(objects[0].ref.session, entry, objects[1:], hashes)

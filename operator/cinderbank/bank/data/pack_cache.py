@@ -15,16 +15,16 @@ from cinderbank.bank.store.interface import THREADS
 from cinderbank.errors import Permanent
 
 HELD_PACKS = 12
-"""Counted as full ones: a group of chunks has at most eight layers, and readers work at two groups at its end."""
+"""The cache size, in full packs. A group has at most eight layers, and at its end readers work on two groups."""
 MOST_PACKS = 32
-"""However small the index says that they are."""
+"""Applies however small the index states that the packs are."""
 
 Pack = dict[int, Patch]
 Fetch = Callable[[StoredObject], Pack]
 
 
 class PackCache:
-    """Thread-safe. Memory: HELD_PACKS full packs, and those that threads are using."""
+    """A thread-safe LRU cache. Memory: `CACHED_FULL_PACKS` full packs, plus the packs that threads are using."""
 
     def __init__(self, chunk_bytes: int) -> None:
         self.most_bytes = HELD_PACKS * pack_bytes(chunk_bytes)
@@ -32,25 +32,25 @@ class PackCache:
         self._held: OrderedDict[StoredObject, Future[Pack]] = OrderedDict()
 
     def fetched(self, packs: Sequence[StoredObject], fetch: Fetch) -> list[Future[Pack]]:
-        """Return these packs, or their errors, as `fetching`."""
-        with self.fetching(packs, fetch) as found:
-            return found
+        """Return the futures of these packs, after fetching those that no other thread has requested."""
+        with self.fetching(packs, fetch) as futures:
+            return futures
 
     @contextmanager
     def fetching(self, packs: Sequence[StoredObject], fetch: Fetch) -> Iterator[list[Future[Pack]]]:
-        """Yield the futures of these packs. Those that no other thread has asked for are fetched side by side, while the
-        block runs. A lost pack is remembered, an outage is not."""
-        found, new = [], []
+        """Yield the futures of these packs. Those that no other thread has requested are fetched in parallel while the
+        block runs. A permanent error, such as a lost pack, is cached; an outage is not."""
+        futures, new = [], []
         with self._lock:
             for pack in packs:
                 if pack not in self._held:
                     new.append((pack, self._held.setdefault(pack, Future())))
                 self._held.move_to_end(pack)
-                found.append(self._held[pack])
+                futures.append(self._held[pack])
             while new and self._is_full():
                 self._held.popitem(last=False)
         if not new:
-            yield found
+            yield futures
             return
         with THREADS.get()(len(new)) as pool:
             try:
@@ -61,7 +61,7 @@ class PackCache:
                 for each in new:
                     self._fail(*each, error)
                 raise
-            yield found
+            yield futures
 
     def _is_full(self) -> bool:
         return len(self._held) > MOST_PACKS or sum(each.stored_bytes for each in self._held) > self.most_bytes

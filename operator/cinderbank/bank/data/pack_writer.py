@@ -23,7 +23,7 @@ from cinderbank.bank.store.interface import Body, Buffer
 log = logging.getLogger(__name__)
 
 MOST_HASH_OBJECTS = 8
-"""A backup stores only the rows that have changed, until those of a group lie in this many objects."""
+"""A backup stores only changed block hashes, until those of a group are spread over this many objects."""
 
 Put = Callable[[int, Body], StoredObject]
 """Stores an object of this attempt under a number."""
@@ -31,12 +31,10 @@ Put = Callable[[int, Body], StoredObject]
 
 @dataclass(frozen=True, slots=True)
 class Patched:
-    """A patch that is not stored yet."""
-
     patch: Patch
     row: Row
     base: StoredChunk
-    """With the patches that stay."""
+    """The chunk to patch, with only those of its older patches that are kept."""
     allocation: int
 
     def stored_in(self, pack: StoredObject) -> StoredChunk:
@@ -45,10 +43,11 @@ class Patched:
 
 
 class PackWriter:
-    """Thread-safe. Every chunk calls `enter`, in order; then, from any thread, at most one of the `add` methods, and
-    `leave`. Whoever creates the group calls `leave` once more, when no other chunk will enter.
+    """Writes the packs and block hashes of one group of chunks. Thread-safe.
 
-    Memory: one pack, and the old and new rows of 64 chunks (0.5 MiB for each object).
+    For each chunk call `enter`, in order; then, from any thread, at most one of the `add` methods, and `leave`. The
+    creator calls `leave` once more after the last `enter`. Memory: one pack, and the old and new block hashes of 64
+    chunks (0.5 MiB for each object).
     """
 
     def __init__(self, number: int, writer: BackupWriter, put: Put, resumed: Callable[[int], None]) -> None:
@@ -71,7 +70,7 @@ class PackWriter:
             self._inside += 1
 
     def leave(self) -> None:
-        """The last one to leave stores what is left. Raises what the store raises."""
+        """Release a reference. The last call stores pending patches and block hashes, and raises store errors."""
         with self._lock:
             self._inside -= 1
             if self._inside:
@@ -80,12 +79,12 @@ class PackWriter:
         self._finish()
 
     def old_row(self, base: StoredChunk) -> Row | None:
-        """Return the row of a chunk of the base; None if it has none, or it is lost. Raises outages."""
+        """Return the block hashes of a chunk of the base, or None if they are absent or lost. Raises on an outage."""
         if base.hashes is None:
             return None
         with self._lock:
-            reading = self._reading.setdefault(base.hashes, threading.Lock())
-        with reading:
+            read_lock = self._reading.setdefault(base.hashes, threading.Lock())
+        with read_lock:
             if base.hashes not in self._old_rows:
                 self._old_rows[base.hashes] = self._read_rows(base.hashes.key)
         return self._old_rows[base.hashes].get(name_of(base.entry.hash, base.objects))
@@ -95,14 +94,14 @@ class PackWriter:
             body = self._writer.store.get(key, max_object_bytes(block_hashes.most_bytes(self._geometry)))
             if body is not None:
                 return decode_rows(Envelope(self._writer.keys), body, self._geometry, key)
-            why = f"{key} is missing"
+            problem = f"{key} is missing"
         except redundancy.DAMAGE as error:
-            why = error.message
-        log.warning("changed chunks are stored in full, as the hashes of their blocks cannot be read: %s", why)
+            problem = error.message
+        log.warning("changed chunks are stored in full, as the hashes of their blocks cannot be read: %s", problem)
         return {}
 
     def add_stored(self, chunk: StoredChunk, padded: Buffer | None) -> None:
-        """Add a chunk that the bank has. If it has no row and no patches, it gets one from its bytes, if they were read."""
+        """Add a stored chunk. If it has neither block hashes nor patches, hash its bytes `padded`, if given."""
         row = None
         if padded is not None and chunk.hashes is None and not chunk.packs:
             row = row_of_full(padded, self._geometry.block_bytes)
@@ -152,6 +151,6 @@ class PackWriter:
             key = self._writer.chunk_key(number)
             stored = self._put(number, encode_rows(Envelope(self._writer.keys), rows, key))
         for chunk, row in chunks:
-            # Without the name of a lost object, the chunk gets a new row in the next backup.
+            # Drop the reference to lost block hashes, so that the next backup computes new ones.
             is_lost = chunk.hashes is not None and self._old_rows.get(chunk.hashes) == {}
             self._writer.add(replace(chunk, hashes=stored if row else None if is_lost else chunk.hashes))

@@ -1,8 +1,8 @@
 """Decides what a backup stores of a changed chunk: a patch or all of it, and which older patches it merges. Pure functions.
 
-The patches that one session has stored in a group of chunks are a *layer*. A restore fetches each layer's packs whole, so
-the number of layers limits its requests, and the share of patches its bytes. Merged blocks come from the volume: old data
-is never downloaded. None of this is a part of the format; docs/adr/0034-patches.md has the measurements.
+The patches that one session has stored in a group of chunks are a *layer*. A restore fetches each layer's packs in
+full, so the number of layers limits its requests, and the share of patches its bytes. Merged blocks come from the
+volume: old data is never downloaded. None of this is part of the format. See docs/adr/0034-patches.md.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from cinderbank.bank.layout import SessionRef
 from cinderbank.bank.store.interface import Buffer
 
 BLOCK_BYTES = 8 << 10
-"""The page of PostgreSQL. Smaller blocks double the hashes, and larger ones store three times as much of a database."""
+"""PostgreSQL's page size. Smaller blocks double the hashes; larger ones store three times as much of a database."""
 PATCHED_FROM_BYTES = 1 << 20
 """The smallest chunk size that a BackupBank offers."""
 LARGEST_PACK_BYTES = 8 << 20
@@ -30,7 +30,7 @@ MERGED_BELOW = 0.3
 
 
 def geometry_for(geometry: Geometry, *, has_patches: bool, block_bytes: int = 0) -> Geometry:
-    """Return the geometry of a new backup in a bank with or without patches. `block_bytes` are those of an original."""
+    """Return the geometry of a new backup. For a copy, `block_bytes` is the block size of the original."""
     by_default = BLOCK_BYTES if geometry.chunk_bytes >= PATCHED_FROM_BYTES else 0
     block_bytes = (block_bytes or geometry.block_bytes or by_default) if has_patches else 0
     entries = min(geometry.part_entries, MOST_WIDE_PART_ENTRIES) if block_bytes else geometry.part_entries
@@ -38,14 +38,14 @@ def geometry_for(geometry: Geometry, *, has_patches: bool, block_bytes: int = 0)
 
 
 def pack_bytes(chunk_bytes: int) -> int:
-    """Return how many bytes of patches a pack takes. A single patch may be larger, but is never more than half a chunk."""
+    """Return how many bytes of patches fit into a pack. A single patch may be larger, up to half a chunk."""
     return min(chunk_bytes, LARGEST_PACK_BYTES) - HASH_BYTES
 
 
 def merged_layers(packs: Iterable[StoredObject]) -> set[SessionRef]:
     """Return the layers that a new backup merges into its own, given the packs of one group of its base.
 
-    At least two, so that the group has room again, and an unchanged volume comes to rest after one such night.
+    A full group merges at least two, so that it has a free layer again and an unchanged volume merges only once.
     """
     sizes: Counter[SessionRef] = Counter()
     for each in set(packs):
@@ -60,17 +60,15 @@ def merged_layers(packs: Iterable[StoredObject]) -> set[SessionRef]:
 
 
 def patches_kept(packs: Sequence[StoredObject], merged: Set[SessionRef]) -> int:
-    """Return how many of a chunk's patches stay: those before the first merged one."""
+    """Return the number of a chunk's patches that come before the first merged one."""
     return next((at for at, each in enumerate(packs) if each.ref.session in merged), len(packs))
 
 
 def patch_for(
     envelope: Envelope, index: int, digest: bytes, padded: Buffer, old: Row, below: Sequence[StoredObject]
 ) -> tuple[Patch, Row] | None:
-    """Return the patch that makes this chunk of the objects `below`, and its new row; None if it is to be stored in full.
-
-    `old` describes the base's chunk. `below` are its full chunk and the packs of those of its patches that stay.
-    """
+    """Return a patch for the changed chunk `padded` and its new block hashes, or None to store the chunk in full. `old`
+    has the block hashes of the base's chunk. `below` is its full object, then the packs of its kept patches."""
     kept, count = len(below) - 1, len(old.layers)
     if kept >= MOST_PATCHES:
         return None

@@ -40,39 +40,38 @@ from cinderbank.facts import BackupId, ChunksFound, VolumeId
 from cinderbank.ports.cloud import Secret
 
 MAX_LOOKED = 1_000_000
-"""The maximum number of chunks to check, including holes: a volume of 4 TiB in chunks of 4 MiB, with some 1000 LISTs
-for each session that it uses."""
+"""Includes holes. It covers 4 TiB in chunks of 4 MiB, with about 1000 LISTs for each session that the backup uses."""
 DECODING_BYTES = 16 << 20
-"""The chunks that are decoded at once. Each takes two more buffers of its size meanwhile."""
+"""The total size of the chunks that are decoded at once. Each needs two more buffers of its size meanwhile."""
 
 
 def find_chunks(store: ObjectStore, site: str, backup_id: BackupId, keys: Keyring | None) -> ChunksFound:
     """Check whether the chunks of a backup exist and can be read. A chunk that a check found damaged counts as missing.
-    Stops early at a chunk that is withheld, at MAX_LOOKED, or when a TimedStore runs out of time. Raises what
-    BackupReader.open and the store raise."""
+    Stops early at a chunk that is archived or lacks its key, at `MAX_CHECKED_CHUNKS`, or when a TimedStore runs out of
+    time. Raises what BackupReader.open and the store raise."""
     reader = BackupReader.open(store, site, backup_id, keys)
-    total, looked, missing = reader.geometry.chunk_count, 0, 0
+    total, checked, missing = reader.geometry.chunk_count, 0, 0
     listing = ChunkListing(store)
     try:
         damage = damage_reports.known_damage(store, reader.manifest.sessions, skips_unreadable=True)
         listing.prefetch(reader.manifest.sessions)
         for entry in reader.entries():
-            if looked == MAX_LOOKED:
+            if checked == MAX_LOOKED:
                 break
             if entry.is_hole:
-                looked += 1
+                checked += 1
                 continue
-            is_doubted = has_other_size = False
+            is_suspect = has_other_size = False
             for at, (ref, number, stated_bytes) in enumerate(reader.manifest.objects(entry)):
                 stored = listing.size_of(ref, number)
-                is_there = may_be_chunk(stored, reader.geometry.most_plain_bytes(entry.index, is_pack=at > 0))
-                refusal = listing.access(ref, number, reader.keys).refusal if is_there else None
+                is_present = may_be_chunk(stored, reader.geometry.most_plain_bytes(entry.index, is_pack=at > 0))
+                refusal = listing.access(ref, number, reader.keys).refusal if is_present else None
                 if isinstance(refusal, DataWithheld | InvalidSpec):
                     raise refusal
-                is_doubted |= bool(refusal) or damage.has_chunk(ref, number) or not is_there
+                is_suspect |= bool(refusal) or damage.has_chunk(ref, number) or not is_present
                 has_other_size |= stored != stated_bytes
-            looked += 1
-            if is_doubted:
+            checked += 1
+            if is_suspect:
                 # A listing or a report may be out of date, so neither alone may refuse a restore.
                 with suppress(Permanent):
                     if not missing and reader.read_chunk(entry):
@@ -84,15 +83,15 @@ def find_chunks(store: ObjectStore, site: str, backup_id: BackupId, keys: Keyrin
                 except DataCorrupt:
                     missing += 1
     except DataCorrupt as error:
-        found = ChunksFound(total, looked, missing, error.message)
+        found = ChunksFound(total, checked, missing, error.message)
         return replace(found, problem_reason=error.reason) if error.reason == ARCHIVED_REASON else found
     except OutOfTime:
         pass
-    return ChunksFound(total, looked, missing)
+    return ChunksFound(total, checked, missing)
 
 
 class BackupReader:
-    """Reads a sealed backup. Memory: its manifest, one index part at a time, and some packs (`bank.data.pack_cache`)."""
+    """Reads a committed backup. Memory: its manifest, one index part at a time, and a `PackCache`."""
 
     def __init__(self, store: ObjectStore, site: str, manifest: Manifest, keys: Keyring | None = None) -> None:
         self._store = store
@@ -101,7 +100,7 @@ class BackupReader:
         self._read_ahead: dict[int, tuple[Buffer, str]] = {}
         self.manifest = manifest
         self.lock: LockClaim | None = None
-        """What its seal claims, if it was opened by its seal."""
+        """The Object Lock that the commit record declares. Set only by `open` and `of_seal`."""
         self.geometry = manifest.geometry
         self._packs = PackCache(self.geometry.chunk_bytes)
         self.lines = lines_of(store)
@@ -122,14 +121,14 @@ class BackupReader:
         volume_id: VolumeId | None = None,
     ) -> BackupReader:
         """Open a backup; `volume_id` saves a LIST when it is known. Raises SourceGone (BackupNotFound) when the backup
-        is not sealed or was deleted, DataCorrupt, InvalidSpec (BankKeyMissing, BankKeyWrong, BankPlainBackup)."""
+        is not committed or was deleted, DataCorrupt, InvalidSpec (BankKeyMissing, BankKeyWrong, BankPlainBackup)."""
         return cls.of_seal(store, site, backup_id, state.committed(store, site, backup_id, volume_id), keys)
 
     @classmethod
     def of_seal(
         cls, store: ObjectStore, site: str, backup_id: BackupId, sealed: state.Sealed | None, keys: Keyring | None
     ) -> BackupReader:
-        """As `open`, given the result of `state.committed`."""
+        """Open a backup by its commit record `sealed`, the result of `state.committed`. Raises as `open` does."""
         if sealed is None:
             raise SourceGone(
                 f"the bank at {store.where()} holds no backup {backup_id} of site {site}", reason="BackupNotFound"
@@ -145,10 +144,11 @@ class BackupReader:
 
     def escrowed_key(self) -> Secret:
         """Return the key of the encrypted volume. Raises SourceGone (EncryptionKeyNotFound)."""
-        about, escrow = self.manifest.description, self.manifest.escrow
+        description, escrow = self.manifest.description, self.manifest.escrow
         if escrow is None:
             raise SourceGone(
-                f"backup {about.backup_id} of site {about.site} contains no volume key", reason="EncryptionKeyNotFound"
+                f"backup {description.backup_id} of site {description.site} contains no volume key",
+                reason="EncryptionKeyNotFound",
             )
         return escrow.secret
 
@@ -166,9 +166,9 @@ class BackupReader:
         return most_chunks(chunk_bytes * 5 // 4, reserved_bytes + self._packs.most_bytes)
 
     def flight(self, least: int, reserved_bytes: int = 0) -> ChunkPool:
-        """Return a flight for calls of `read_chunk`. `least` chunks are enough beside the store."""
-        most = self.most_chunks(reserved_bytes)
-        return ChunkPool(self.lines, self.geometry.chunk_bytes, min(least, max(2, most)), most)
+        """Return a pool for calls of `read_chunk`. `least` chunks in flight suffice with a nearby object store."""
+        max_chunks = self.most_chunks(reserved_bytes)
+        return ChunkPool(self.lines, self.geometry.chunk_bytes, min(least, max(2, max_chunks)), max_chunks)
 
     def entries(self) -> Iterator[Entry]:
         """Yield all entries in order. Memory: one index part, whatever the size of the volume.
@@ -185,18 +185,17 @@ class BackupReader:
             yield from index.read_part(body, self.geometry, number, len(self.manifest.sessions), key)
 
     def _compare(self, summary: ContentSummary) -> None:
-        about = self.manifest.description
+        description = self.manifest.description
         found = summary.content_hash(), summary.data_bytes()
-        if found != (about.content_hash, about.data_bytes):
+        if found != (description.content_hash, description.data_bytes):
             raise DataCorrupt(
-                f"backup {about.backup_id}: its index has content hash {found[0][:16]}... and {found[1]} "
-                f"bytes of data, the manifest says {about.content_hash[:16]}... and {about.data_bytes}",
+                f"backup {description.backup_id}: its index has content hash {found[0][:16]}... and {found[1]} "
+                f"bytes of data, the manifest says {description.content_hash[:16]}... and {description.data_bytes}",
                 reason="ContentHashMismatch",
             )
 
     def entries_left(self) -> Iterator[Entry | None]:
-        """As `entries`, but yields None for each chunk whose index part is lost. Raises outages, and Unsupported for a
-        newer format."""
+        """Yield all entries, with None where an index part is lost. Raises on an outage or a newer format."""
         for number in range(len(self.manifest.parts)):
             yielded = 0
             try:
@@ -225,17 +224,17 @@ class BackupReader:
         return maps
 
     def read_ahead(self, most_bytes: int) -> None:
-        """Read the index now, for its next use, if it is one part of at most this size. Raises outages only."""
+        """Prefetch the index if it is a single part of at most `most_bytes`. Raises only on an outage."""
         if len(self.manifest.parts) == 1 and self.geometry.chunk_count * self.geometry.entry_bytes <= most_bytes:
-            with suppress(*redundancy.DAMAGE):  # its user meets them again
+            with suppress(*redundancy.DAMAGE):  # the next read of the index raises the error again
                 self._read_ahead[0] = self.part_body(0)
 
     def part_body(self, number: int) -> tuple[Buffer, str]:
         """Return the plain bytes of an index part, whose hash is checked, and its key."""
         if (found := self._read_ahead.pop(number, None)) is not None:
             return found
-        about, ref = self.manifest.description, self.manifest.parts[number]
-        key = layout.index_part(self._site, about.backup_id, about.volume_id, ref.attempt, number)
+        description, ref = self.manifest.description, self.manifest.parts[number]
+        key = layout.index_part(self._site, description.backup_id, description.volume_id, ref.attempt, number)
         entries = self.geometry.part_length(number)
         try:
             return read_part_body(self._store, key, entries, ref, self._keys, self.geometry.entry_bytes), key
@@ -245,8 +244,7 @@ class BackupReader:
         return self._of_originals.part_body(number)
 
     def read_chunk(self, entry: Entry) -> Buffer:
-        """Return the plain bytes of a chunk that is not a hole. Thread-safe. Raises DataCorrupt, naming backup, chunk and
-        byte range."""
+        """Return the verified bytes of a chunk that is not a hole. Thread-safe. Raises DataCorrupt."""
         try:
             return self._read_chunk(entry)
         except DataCorrupt:
@@ -280,8 +278,7 @@ class BackupReader:
         return plain
 
     def read_patches(self, entry: Entry, packs: Sequence[StoredObject]) -> list[Patch]:
-        """Return the patches of a chunk in these of its packs, each checked against the entry. Thread-safe. Raises as
-        `read_chunk`."""
+        """Return a chunk's patches from `packs`, each checked against the entry. Thread-safe. Raises DataCorrupt."""
         try:
             return self._patches_in(entry, packs, self._packs.fetched(packs, self._fetch_pack))
         except DataCorrupt:
@@ -290,11 +287,11 @@ class BackupReader:
         return self._of_originals.read_patches(entry, packs)
 
     def _patches_in(self, entry: Entry, packs: Sequence[StoredObject], futures: Sequence[Future[Pack]]) -> list[Patch]:
-        found, objects = [], self.manifest.objects(entry)
+        patches, objects = [], self.manifest.objects(entry)
         for pack, fetched in zip(packs, futures, strict=True):
             with self._naming(entry):
                 if isinstance(error := fetched.exception(), Permanent):
-                    # A new one: the remembered error would keep the frames, and so the bytes, of all its chunks.
+                    # Raise a copy: the cached error's traceback would keep the bytes of all its chunks in memory.
                     raise type(error)(error.message, reason=error.reason)
                 patch, below = fetched.result().get(entry.index), objects[: objects.index(pack, 1)]
                 is_last = pack == objects[-1]
@@ -304,8 +301,8 @@ class BackupReader:
                     or (is_last and patch.hash != entry.hash)
                 ):
                     raise DataCorrupt(f"{pack.key} does not have the patch that the index names")
-            found.append(patch)
-        return found
+            patches.append(patch)
+        return patches
 
     def _fetch_pack(self, pack: StoredObject) -> Pack:
         body = self._store.get(pack.key, chunk.max_object_bytes(self.geometry.chunk_bytes))
@@ -316,7 +313,7 @@ class BackupReader:
 
     @contextmanager
     def _decoding(self) -> Iterator[Envelope]:
-        """Wait for a turn to decode: many answers may arrive at once."""
+        """Wait for a free decoder and yield it. This limits memory when many responses arrive at once."""
         envelope = self._envelopes.get()
         try:
             yield (envelope := envelope or self.envelope())
@@ -325,7 +322,7 @@ class BackupReader:
 
     @contextmanager
     def _naming(self, entry: Entry) -> Iterator[None]:
-        """Add the chunk to an error. Not if one of our keys is missing (InvalidSpec), or the object is in an archive."""
+        """Add backup, chunk and byte range to errors, except for a missing key or an archived object."""
         try:
             yield
         except (DataCorrupt, Unsupported) as error:
@@ -333,8 +330,8 @@ class BackupReader:
                 raise
             raise self._corrupt(entry, error.message) from error
 
-    def _corrupt(self, entry: Entry, why: str) -> DataCorrupt:
+    def _corrupt(self, entry: Entry, problem: str) -> DataCorrupt:
         return DataCorrupt(
             f"backup {self.manifest.description.backup_id}: chunk {entry.index} "
-            f"(bytes {self.geometry.byte_range(entry.index)}) cannot be restored: {why}"
+            f"(bytes {self.geometry.byte_range(entry.index)}) cannot be restored: {problem}"
         )

@@ -1,8 +1,8 @@
 """Stores and reads the stamps of a backup, by which the next one finds unchanged chunks without reading them.
 
-A stamp is a short hash of what the storage system says about a chunk, and changes with every write to it. Stamps are only
-a hint: no restore needs them, and they have no second copy and no lock. They are divided into parts like the index, and
-the manifest has the hash of each part. docs/bank-format.md describes the form.
+A stamp is a short hash of what the storage system reports about a chunk, and changes with every write to it. Stamps are
+only a hint: no restore needs them, and they have no second copy and no lock. They are divided into parts like the
+index, and the manifest has the hash of each part. docs/bank-format.md describes the form.
 """
 
 from __future__ import annotations
@@ -53,7 +53,7 @@ class StampWriter:
 
 
 def stamped_entries(store: ObjectStore, reader: BackupReader) -> Iterator[tuple[bytes, Entry]]:
-    """Yield the stamp and the index entry of each chunk in order, up to the first that is lost. Raises outages."""
+    """Yield the stamp and index entry of each chunk in order, up to the first lost one. Raises on an outage."""
     try:
         yield from zip(_stamps(store, reader), reader.entries(), strict=False)
     except redundancy.DAMAGE as error:

@@ -1,12 +1,12 @@
 """Writes the chunks, the index and the manifest of one backup, so that a later attempt can resume.
 
-Steps W3 and W4 of `bank.data.commit`. Each attempt keeps a journal of the chunks that it has stored. A journal object holds
-their index entries, sorted, each in one object only. Its key contains the lowest chunk number: so no object is written
-twice, and all of them can be read in the order of the volume, in step with the source (chunks are stored out of order,
-but not by much). docs/bank-format.md describes the form.
+These are rules W3 and W4 in docs/bank-format.md. Each attempt keeps a journal of the chunks that it has stored. A
+journal object holds their index entries, sorted, each in one object only. Its key contains the lowest chunk number: so
+no object is written twice, and all of them can be read in the order of the volume, in step with the source (chunks are
+stored out of order, but not by much).
 
-A backup can be read without its journal. The only conclusion from it is this: a chunk need not be stored again when the
-source has the same bytes NOW, and the store still returns it. So a journal that is lost, damaged, or of another session
+A backup can be read without its journal. It serves one purpose: a chunk need not be stored again when the
+source has the same bytes now, and the store still returns it. So a journal that is lost, damaged, or of another session
 or source costs time and nothing else.
 """
 
@@ -72,21 +72,19 @@ class EncodedChunk:
 
 @dataclass(frozen=True, slots=True)
 class StoredChunk:
-    """A chunk that the bank has already, according to an index. It may have the same bytes as the one to store.
-
-    `session` is the one that stored it; the positions of sessions in `entry` have no meaning here.
-    """
+    """A chunk that an index or journal lists as stored, and that can be reused if its bytes are unchanged. `session`
+    has stored it; the session positions in `entry` have no meaning here."""
 
     session: SessionRef
     entry: Entry
     packs: tuple[StoredObject, ...] = ()
     hashes: StoredObject | None = None
     merges: int = 0
-    """How many of its newest patches the new backup must not use."""
+    """The number of its newest patches that the new backup must merge into its own patch instead of reusing."""
 
     @property
     def objects(self) -> tuple[StoredObject, ...]:
-        """All that it needs: its full object, then its packs."""
+        """The chunk's full object, followed by its packs."""
         entry = self.entry
         return StoredObject(AttemptRef(*self.session, entry.attempt), entry.index, entry.stored_bytes), *self.packs
 
@@ -104,8 +102,8 @@ def encode_chunk(
 class BackupWriter:
     """Writes one attempt at one backup. Its memory holds incomplete index parts and no chunks.
 
-    Each chunk number MUST be passed exactly once, to one of put_chunk, put_holes, reuse and add. `noted` is called after a
-    chunk was stored, in no particular order, from the thread that stored it.
+    Each chunk number must be passed exactly once, to one of put_chunk, put_holes, reuse and add. `_noted` is called
+    after a chunk was stored, in no particular order, from the thread that stored it.
     """
 
     _store: ObjectStore
@@ -116,7 +114,7 @@ class BackupWriter:
     keys: EnvelopeKeys | None = None
     _noted: Noted = lambda entry: None
     locks: AttemptLocks | None = None
-    """With them `_store` MUST be their `writing`."""
+    """If set, `_store` must be `locks.writing`."""
 
     def __post_init__(self) -> None:
         self._lock = threading.Lock()
@@ -155,24 +153,24 @@ class BackupWriter:
         return StoredObject(AttemptRef(*self.session, self._attempt), number, body_bytes(body))
 
     def note_patch(self, index: int, identity: bytes, allocation: int, pack: StoredObject) -> None:
-        """Tell later attempts that this stored pack has a patch whose head has the hash `identity`."""
-        named = Named(0, self._attempt, pack.number, pack.stored_bytes)
-        self._noted(Entry(index, identity, allocation, 0, 0, self._attempt, (named,)))
+        """Record in the journal that `pack` holds a patch whose header has the hash `identity`."""
+        ref = Named(0, self._attempt, pack.number, pack.stored_bytes)
+        self._noted(Entry(index, identity, allocation, 0, 0, self._attempt, (ref,)))
 
     def put_holes(self, first: int, count: int = 1) -> None:
         """Add index entries for `count` chunks of zeros from `first` on, without a request for each."""
         end = first + count
         while first < end:
-            most = self.geometry.part_entries - first % self.geometry.part_entries
+            rest_of_part = self.geometry.part_entries - first % self.geometry.part_entries
             with self._lock:
-                complete = self._builder.add_holes(first, min(most, end - first))
+                complete = self._builder.add_holes(first, min(rest_of_part, end - first))
             self._completed(complete)
-            first += most
+            first += rest_of_part
 
     def reuse(self, known: StoredChunk, allocation: int) -> bool:
         """Add an index entry for a stored chunk instead of storing it again; the caller has compared its hash.
 
-        Returns False, and adds nothing, when the manifest has no room for one more session. Sends no request: the
+        Returns False, and adds nothing, when the manifest cannot list another session. Sends no request: the
         caller that found `known` has made sure that it is not deleted.
         """
         if not self.makes_room(known):
@@ -210,6 +208,7 @@ class BackupWriter:
         return Named(self._sessions[stored.ref.session], stored.ref.attempt, stored.number, stored.stored_bytes)
 
     def _completed(self, complete: tuple[int, bytes] | None) -> None:
+        """Store and lock a completed index part (number, bytes), if any. Reuse an equal one of an earlier attempt."""
         if complete is None:
             return
         number, plain = complete
@@ -219,7 +218,7 @@ class BackupWriter:
         entries, width = self.geometry.part_length(number), self.geometry.entry_bytes
         for attempt in self._earlier_parts.get(number, ()):
             ref = PartRef(attempt, digest)
-            with suppress(*redundancy.DAMAGE):  # other entries, or damaged: stored again
+            with suppress(*redundancy.DAMAGE):  # a different or damaged part is stored again
                 read_part_body(self._store, self._part_key(attempt, number), entries, ref, self.keys, width)
                 break
         else:
@@ -252,7 +251,7 @@ class BackupWriter:
 
         The manifest is written create-only: the one of an earlier attempt stays if it has the same content. Raises
         DataCorrupt if not, and when a stored chunk is missing; SourceGone (SessionBroken) when the session has ended:
-        another attempt has sealed it, or a collection took it for dead, and the chunks of this attempt may be deleted.
+        another attempt has committed it, or garbage collection considered it dead, and its chunks may be deleted.
         """
         if len(self._parts) != self.geometry.part_count:
             raise BrokenInvariant(f"{len(self._parts)} of {self.geometry.part_count} index parts are complete")
@@ -278,7 +277,7 @@ class BackupWriter:
         body = manifests.dump(manifest)
         if self.keys is not None:
             body = Envelope(self.keys).encode(body, key)
-        # Where the store ignores If-None-Match, a late attempt would overwrite the sealed manifest.
+        # Where the store ignores If-None-Match, a late attempt would overwrite the committed manifest.
         self._require_open()
         stored = self._store.put(key, body, if_absent=True)
         found = self._store.get(key, manifests.MAX_MANIFEST_BYTES)
@@ -287,8 +286,8 @@ class BackupWriter:
         if found == body:
             return manifest
         earlier = manifests.parse(found, key, self.keys)
-        ours = manifest.hash_key, description.content_hash
-        if stored or (earlier.hash_key, earlier.description.content_hash) != ours:
+        expected = manifest.hash_key, description.content_hash
+        if stored or (earlier.hash_key, earlier.description.content_hash) != expected:
             raise DataCorrupt(f"{key} exists, and describes different content than this attempt read")
         return earlier
 
@@ -298,16 +297,16 @@ class BackupWriter:
         for 1000 chunks."""
         summary = ContentSummary(self.geometry)
         stored: dict[int, array[int]] = {}
-        for attempt, place in _listed(self._store, layout.session_chunks_prefix(*self.session)):
-            stored.setdefault(attempt, array("I")).append(place)
+        for attempt, chunk_number in _listed(self._store, layout.session_chunks_prefix(*self.session)):
+            stored.setdefault(attempt, array("I")).append(chunk_number)
         try:
             for number, ref in enumerate(parts):
                 key, entries = (self._part_key(ref.attempt, number), self.geometry.part_length(number))
                 body = read_part_body(self._store, key, entries, ref, self.keys, self.geometry.entry_bytes)
                 summary.add(body)
-                for attempt, places in own_places(body, self.geometry.entry_bytes):
-                    there = np.frombuffer(stored.get(attempt, array("I")), np.uint32)
-                    lost = np.setdiff1d(places, there, assume_unique=True)
+                for attempt, numbers in own_places(body, self.geometry.entry_bytes):
+                    present = np.frombuffer(stored.get(attempt, array("I")), np.uint32)
+                    lost = np.setdiff1d(numbers, present, assume_unique=True)
                     if len(lost):
                         raise DataCorrupt(
                             f"{layout.chunk(*self.session, attempt, int(lost[0]))} was stored, but does not exist any"
@@ -327,7 +326,7 @@ class BackupWriter:
 
 
 def _listed(store: ObjectStore, prefix: str) -> Iterator[tuple[int, int]]:
-    """Yield attempt and number of each object that a session has below this prefix, in order."""
+    """Yield the attempt and number of each object below this prefix of a session, in order."""
     for row in store.list_keys(prefix):
         if (place := layout.parse_session_object(prefix, row.key)) is not None:
             yield place
@@ -366,7 +365,6 @@ class SourceIdentity:
     """Id of the key that the chunk hashes are keyed by; None without encryption."""
 
     def digest(self) -> str:
-        """Return a hash of all fields: 64 hex digits."""
         return hashlib.sha256(canonical(asdict(self))).hexdigest()
 
 
@@ -396,8 +394,8 @@ class Journal:
         entries, or with the first entry after 60 s. Raises what the store does."""
         with self._lock:
             self._entries.append(entry)
-            late = self.clock() - self._told_at >= JOURNAL_SECONDS
-            if len(self._entries) < self.most_entries and not late:
+            is_due = self.clock() - self._told_at >= JOURNAL_SECONDS
+            if len(self._entries) < self.most_entries and not is_due:
                 return
             entries, self._entries = sorted(self._entries, key=lambda each: each.index), []
             self._told_at = self.clock()
@@ -411,11 +409,8 @@ class Journal:
 
 @dataclass(eq=False, repr=False)
 class Resumption:
-    """Finds the chunks that earlier attempts of a session have stored, in ascending order.
-
-    NOT thread-safe. Memory: one number for each journal object, and the entries of those few that cover the current
-    chunk.
-    """
+    """Finds the chunks that earlier attempts of a session have stored, in ascending order. Not thread-safe. Memory: one
+    number for each journal object, and the entries of the few that cover the current chunk."""
 
     _store: ObjectStore
     _session: SessionRef
@@ -425,7 +420,7 @@ class Resumption:
     _keys: EnvelopeKeys | None = None
 
     def __post_init__(self) -> None:
-        """Sends one LIST; none for a first attempt, which has nothing to resume."""
+        """List the journal objects. A first attempt has nothing to resume, and sends no request."""
         self._envelope = Envelope(self._keys)
         self._ahead: dict[int, list[StoredChunk]] = {}
         """Entries that were read and not returned yet, by chunk number."""
@@ -438,10 +433,10 @@ class Resumption:
         """The number of journal objects that were damaged, of a newer version, or of another source."""
 
     def at(self, index: int) -> list[StoredChunk]:
-        """Return the stored chunks that can replace chunk `index`, if their bytes are the same; mostly none or one.
-        One with a pack stands for a patch: see `BackupWriter.note_patch`."""
+        """Return the stored chunks that can replace chunk `index` if their bytes are equal; usually none or one. A
+        result with a pack represents a patch (`BackupWriter.note_patch`)."""
         while self._coming and self._coming[-1][0] <= index:
-            self._ahead = {place: each for place, each in self._ahead.items() if place >= index}
+            self._ahead = {number: each for number, each in self._ahead.items() if number >= index}
             first, attempt = self._coming.pop()
             try:
                 entries = self._read(first, attempt)
@@ -453,12 +448,12 @@ class Resumption:
                 self._ends.append(entries[-1].index)
                 for entry in entries:
                     packs = tuple(StoredObject(AttemptRef(*self._session, attempt), *it[2:]) for it in entry.packs)
-                    known = StoredChunk(self._session, entry, packs)
-                    self._ahead.setdefault(entry.index, []).append(known)
+                    stored = StoredChunk(self._session, entry, packs)
+                    self._ahead.setdefault(entry.index, []).append(stored)
         return self._ahead.pop(index, [])
 
     def usable_at(self, index: int) -> list[StoredChunk]:
-        """As `at`, without chunks that were lost, cut short or archived since. Sends one LIST for 1000 of them."""
+        """Return the chunks of `at` that are not lost, truncated or archived. Sends one LIST for 1000 chunks."""
         return [each for each in self.at(index) if self._listing.may_lend_object(*each.objects[-1], self._keys)]
 
     @cached_property
@@ -489,8 +484,8 @@ class Resumption:
 
 
 def sweep_journal(store: ObjectStore, session: SessionRef) -> None:
-    """Delete the journals of all attempts of a session, once its manifest exists. Idempotent. A collection deletes what
-    the store refuses to delete now."""
+    """Delete the journals of all attempts of a session, once its manifest exists. Idempotent. Garbage collection
+    deletes what the store refuses to delete now."""
     keys = (layout.journal(*session, *place) for place in _listed(store, layout.journal_prefix(*session)))
     for batch in batched(keys, BATCH_KEYS):
         store.delete_many(batch)

@@ -1,11 +1,12 @@
 """The hashes of the blocks of chunks, by which a backup finds what has changed without reading the old data.
 
-They are only a hint: no restore reads them, and a chunk whose row is lost is stored in full at its next change. But a wrong
-row would make a wrong patch. So the object ends with a hash, and each row names the exact objects that it describes.
+The hashes of one chunk are a *row*. They are only a hint: no restore reads them, and a chunk whose row is lost is
+stored in full at its next change. But a wrong row would make a wrong patch. So the object ends with a hash, and each
+row names the exact objects that it describes.
 
 A block's hash is the XOR of its pieces of 16 bytes after AES-XTS under a random key of the row. That is the hash inside of
-PMAC: each place has a permutation of its own, so to whoever does not know the key, a change gives 128 random bits. Unlike
-GMAC or BLAKE3 it takes one call for many blocks.
+PMAC: each position has a permutation of its own, so to whoever does not know the key, a change gives 128 random bits.
+Unlike GMAC or BLAKE3 it takes one call for many blocks.
 """
 
 from __future__ import annotations
@@ -26,12 +27,12 @@ from cinderbank.errors import DataCorrupt
 BLOCK_HASH_BYTES = 16
 _HEAD = struct.Struct(f"<{HASH_BYTES}s16s{MOST_PATCHES}I")
 _UNIT_BYTES = 512 << 10
-"""What is encrypted at once stays in the cache of a core."""
+"""The amount that is encrypted at once. It fits into the cache of one core."""
 
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """The blocks of one stored chunk, padded with zeros to the full size."""
+    """The row of one stored chunk: the hashes of its blocks, after padding it with zeros to the full size."""
 
     key: bytes
     hashes: bytes
@@ -54,13 +55,13 @@ def hash_blocks(key: bytes, padded: Buffer, block_bytes: int) -> bytes:
         cipher.encryptor().update_into(blocks[at : at + step].reshape(-1).data, encrypted.data)
         np.bitwise_xor.reduce(words, axis=1, out=hashes[at : at + step, 1])
         np.bitwise_xor.reduce(words[:, ::2], axis=1, out=hashes[at : at + step, 0])
-    # The second halves: all words without the first halves. numpy is faster over adjacent words.
+    # The XOR of the odd words is that of all words and the even ones. numpy is faster over adjacent words.
     hashes[:, 1] ^= hashes[:, 0]
     return hashes.tobytes()
 
 
 def row_of_full(padded: Buffer, block_bytes: int) -> Row:
-    """Return the row of a chunk without patches."""
+    """Return the block hashes of a chunk without patches, under a new random key."""
     key = os.urandom(16)
     return Row(key, hash_blocks(key, padded, block_bytes), bytes(len(padded) // block_bytes))
 
@@ -71,7 +72,7 @@ def name_of(chunk_hash: bytes, objects: Sequence[StoredObject]) -> bytes:
 
 
 def most_bytes(geometry: Geometry) -> int:
-    """Return the greatest plain size of an object with rows."""
+    """Return the maximum plain size of an object that holds the block hashes of a group."""
     return GROUP_CHUNKS * _row_bytes(geometry) + HASH_BYTES
 
 
@@ -80,7 +81,7 @@ def _row_bytes(geometry: Geometry) -> int:
 
 
 def encode_rows(envelope: Envelope, rows: Mapping[bytes, Row], key: str) -> Body:
-    """Return the object with these rows, which are given by name."""
+    """Return the object that stores these block hashes. `rows` is keyed by `row_name`."""
     packed = (
         _HEAD.pack(name, row.key, *(*row.patch_bytes, *[0] * MOST_PATCHES)[:MOST_PATCHES]) + row.hashes + row.layers
         for name, row in rows.items()
@@ -89,7 +90,7 @@ def encode_rows(envelope: Envelope, rows: Mapping[bytes, Row], key: str) -> Body
 
 
 def decode_rows(envelope: Envelope, body: bytes, geometry: Geometry, key: str) -> dict[bytes, Row]:
-    """Return the rows by name. Raises as `Envelope.decode`."""
+    """Return the block hashes in an object, keyed by `row_name`. Raises what `Envelope.decode` raises."""
     plain, step = bytes(envelope.hashed(body, most_bytes(geometry), key, Holds.BLOCK_HASHES)), _row_bytes(geometry)
     if len(plain) % step:
         raise DataCorrupt(f"{key}: {len(plain)} bytes cannot be divided into rows of {step}")

@@ -3,7 +3,7 @@
 docs/bank-format.md lists the fields of the header. An encrypted payload is bound to the header, the bank and the
 object's own key: an object that was moved to another key, backup, site or bank does not decrypt.
 
-Decoding trusts no input: the length that the caller expects limits every allocation, and a zstd frame that claims
+Decoding trusts no input: the length that the caller expects limits every allocation, and a zstd frame that declares
 another content size is refused before it is decompressed.
 """
 
@@ -25,7 +25,7 @@ from cinderbank.errors import DataCorrupt, InvalidSpec, Unsupported
 MAGIC = b"OSBK"
 VERSION = 1
 VERSION_OF_PATCHES = 2
-"""Of all envelopes that a reader without patches would misunderstand."""
+"""The version of every envelope that a reader without support for patches would misinterpret."""
 HASH_BYTES = 32
 COMPRESSION_NONE = 0
 COMPRESSION_ZSTD = 1
@@ -47,7 +47,7 @@ _NO_NONCE = bytes(12)
 
 
 class Holds(IntEnum):
-    """What an envelope contains, as far as its key does not tell."""
+    """What an envelope contains. `BY_KEY` means that the object key identifies the content."""
 
     BY_KEY = 0
     PATCHES = 1
@@ -61,8 +61,7 @@ def may_be_chunk(stored_bytes: int | None, plain_bytes: int) -> bool:
 
 
 def max_object_bytes(plain_bytes: int) -> int:
-    """Return the maximum size of an object that holds `plain_bytes` of payload; a larger object was not written by
-    us."""
+    """Return the maximum size of a valid object that holds `plain_bytes` of payload."""
     return HEADER_BYTES + plain_bytes + TAG_BYTES
 
 
@@ -81,8 +80,7 @@ class EnvelopeKeys(Protocol):
 
     @property
     def hash_key_id(self) -> str | None:
-        """The data key that `hash_key` is derived from, as named in the manifest. Two backups can compare and share
-        chunks only when it is the same."""
+        """The id of the data key behind `hash_key`. Backups can compare and share chunks only if it is equal."""
 
     @property
     def hash_key(self) -> bytes:
@@ -97,11 +95,8 @@ class EnvelopeKeys(Protocol):
 
 
 class Envelope:
-    """Encodes and decodes objects. NOT thread-safe because of its zstd contexts: create one per worker.
-
-    With `keys` it encrypts, and rejects objects that are not encrypted. Without `keys` it writes plain objects, and
-    rejects encrypted ones.
-    """
+    """Encodes and decodes objects. Not thread-safe because of its zstd contexts: create one per worker. With `keys` it
+    writes and accepts only encrypted objects, and without `keys` only unencrypted ones."""
 
     def __init__(self, keys: EnvelopeKeys | None = None) -> None:
         self._keys = keys
@@ -119,8 +114,7 @@ class Envelope:
         return joined(self.pieces(plain, key, holds))
 
     def pieces(self, plain: Buffer, key: str, holds: Holds = Holds.BY_KEY) -> tuple[Buffer, ...]:
-        """As `encode`, but without a copy: one of the pieces may be `plain` itself, which MUST NOT change until they
-        are stored."""
+        """Encode `plain` as a tuple of buffers. One may be `plain` itself, which must not change until stored."""
         length = len(plain)
         compression, payload = (COMPRESSION_NONE, plain) if holds is Holds.PATCHES else self._compressed(plain)
         if self._keys is None:
@@ -132,12 +126,12 @@ class Envelope:
         return header, data_key.encrypt(payload, header, nonce, key)
 
     def with_hash(self, plain: bytes, key: str, holds: Holds) -> tuple[Buffer, ...]:
-        """As `pieces`, for an object whose hash no index has: it ends with its own. That hash has no key, so that it
-        can be compared without the manifest."""
+        """Append the hash of `plain` and encode both, for an object whose hash is in no index. The hash is not keyed,
+        so that it can be verified without the manifest."""
         return self.pieces(plain + digest(plain), key, holds)
 
     def hashed(self, body: bytes, most_bytes: int, key: str, holds: Holds) -> Buffer:
-        """Return what `with_hash` was given. Raises as `decode`."""
+        """Decode an object of `with_hash`, and verify and strip its trailing hash. Raises what `decode` raises."""
         plain = memoryview(self.decode(body, most_bytes, key, may_be_less=True, holds=holds))
         if digest(plain[:-HASH_BYTES]) != plain[-HASH_BYTES:]:
             raise DataCorrupt(f"{key}: does not match the hash at its end")
@@ -149,7 +143,7 @@ class Envelope:
         return b"".join((_header(compression, len(plain)), payload))
 
     def expand(self, body: bytes, plain_bytes: int, key: str) -> Buffer:
-        """Return what `compress` was given. Raises as `decode`."""
+        """Return the plain bytes of an unencrypted envelope from `compress`. Raises what `decode` raises."""
         header = Header.parse(body, key)
         if (header.plain_bytes, header.encryption, header.holds) != (plain_bytes, ENCRYPTION_NONE, Holds.BY_KEY):
             raise DataCorrupt(f"{key}: a part of it does not hold {plain_bytes} plain bytes")
@@ -171,11 +165,11 @@ class Envelope:
     def decode(
         self, body: bytes, plain_bytes: int, key: str, *, may_be_less: bool = False, holds: Holds = Holds.BY_KEY
     ) -> Buffer:
-        """The plain bytes of the envelope at `key`, which MUST hold exactly `plain_bytes` of them; with
+        """Return the plain bytes of the envelope at `key`, which must hold exactly `plain_bytes` of them; with
         `may_be_less` at most that many, as only the header states the length.
 
-        The caller still has to compare the hash. Raises DataCorrupt, Unsupported for a version or
-        algorithm from the future, InvalidSpec (BankKeyMissing, BankKeyWrong) without the right key.
+        The caller still has to compare the hash. Raises DataCorrupt, Unsupported for a newer version or algorithm,
+        InvalidSpec (BankKeyMissing, BankKeyWrong) without the right key.
         """
         header = Header.parse(body, key)
         if header.holds is not holds:
@@ -210,9 +204,9 @@ class Envelope:
 
     def _decompress(self, payload: Buffer, plain_bytes: int, key: str) -> bytes:
         try:
-            claimed = zstandard.get_frame_parameters(payload).content_size
-            # The decompressor allocates the size that the frame claims, so that is compared first.
-            if claimed != plain_bytes:
+            declared_bytes = zstandard.get_frame_parameters(payload).content_size
+            # The decompressor allocates the size that the frame declares, so that is compared first.
+            if declared_bytes != plain_bytes:
                 raise DataCorrupt(f"{key}: zstd frame does not declare {plain_bytes} bytes")
             plain = self._decompressor.decompress(payload, allow_extra_data=False)
         except zstandard.ZstdError as error:
@@ -225,13 +219,13 @@ class Envelope:
 def _header(
     compression: int,
     plain_bytes: int,
-    holds: Holds = Holds.BY_KEY,
+    kind: Holds = Holds.BY_KEY,
     encryption: int = ENCRYPTION_NONE,
     data_key_id: bytes = _NO_KEY,
     nonce: bytes = _NO_NONCE,
 ) -> bytes:
-    version = VERSION_OF_PATCHES if holds else VERSION
-    return HEADER.pack(MAGIC, version, compression, encryption, holds, data_key_id, plain_bytes, nonce)
+    version = VERSION_OF_PATCHES if kind else VERSION
+    return HEADER.pack(MAGIC, version, compression, encryption, kind, data_key_id, plain_bytes, nonce)
 
 
 @dataclass(frozen=True, slots=True)
@@ -250,10 +244,10 @@ class Header:
         """Parse the header of an object. Raises DataCorrupt, or Unsupported for a header of a newer version."""
         if len(body) < HEADER_BYTES:
             raise DataCorrupt(f"{key}: {len(body)} bytes are too few for a header")
-        magic, version, compression, encryption, holds, data_key, length, nonce = HEADER.unpack_from(body)
+        magic, version, compression, encryption, kind, data_key, length, nonce = HEADER.unpack_from(body)
         if magic != MAGIC:
             raise DataCorrupt(f"{key}: magic is not OSBK")
-        if version != VERSION and not (version == VERSION_OF_PATCHES and Holds.BY_KEY < holds <= max(Holds)):
+        if version != VERSION and not (version == VERSION_OF_PATCHES and Holds.BY_KEY < kind <= max(Holds)):
             raise Unsupported(f"{key}: envelope version {version} is not known; use a newer cinderbank")
         if encryption not in (ENCRYPTION_NONE, ENCRYPTION_AES_256_GCM) or compression not in (
             COMPRESSION_NONE,
@@ -263,6 +257,6 @@ class Header:
                 f"{key}: compression {compression} or encryption {encryption} is not known; use a newer cinderbank"
             )
         unset = data_key == _NO_KEY and nonce == _NO_NONCE
-        if (holds and version == VERSION) or (encryption == ENCRYPTION_NONE and not unset):
+        if (kind and version == VERSION) or (encryption == ENCRYPTION_NONE and not unset):
             raise DataCorrupt(f"{key}: key id, nonce or reserved byte is set without encryption")
-        return cls(compression, encryption, data_key, length, nonce, Holds(holds))
+        return cls(compression, encryption, data_key, length, nonce, Holds(kind))

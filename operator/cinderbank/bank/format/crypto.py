@@ -43,17 +43,14 @@ _LABEL = b"cinderbank/1 "
 
 
 def derive(key: bytes, purpose: str, length: int = KEY_BYTES) -> bytes:
-    """Return HKDF-Expand-SHA256, at most 32 bytes. `key` MUST be random: the Extract step is left out."""
+    """Return HKDF-Expand-SHA256, at most 32 bytes. `key` must be random: the Extract step is left out."""
     return hmac.digest(key, _LABEL + purpose.encode("ascii") + b"\x01", "sha256")[:length]
 
 
 @dataclass(frozen=True, slots=True)
 class DataKey:
-    """A key that encrypts objects during one period of a bank. Thread-safe.
-
-    `id` begins with the time of its creation (6 bytes, milliseconds since 1970), so ids sort by age; the rest is
-    random.
-    """
+    """A key that encrypts a bank's objects during one period. Thread-safe. `id` is its creation time (6 bytes,
+    milliseconds since 1970) followed by random bytes, so ids sort by age."""
 
     id: bytes
     bank_id: str
@@ -63,13 +60,12 @@ class DataKey:
 
     @classmethod
     def new(cls, bank_id: str, made_milliseconds: int) -> DataKey:
-        stamp = made_milliseconds.to_bytes(6, "big")
-        return cls(stamp + os.urandom(DATA_KEY_ID_BYTES - len(stamp)), bank_id, os.urandom(KEY_BYTES))
+        timestamp = made_milliseconds.to_bytes(6, "big")
+        return cls(timestamp + os.urandom(DATA_KEY_ID_BYTES - len(timestamp)), bank_id, os.urandom(KEY_BYTES))
 
     @property
     def made_seconds(self) -> float:
-        """The time of its creation in seconds since 1970, by the clock of the site that created it; safety does not
-        depend on it."""
+        """The creation time in seconds since 1970, by the creating site's clock. Safety does not depend on it."""
         return made_seconds(self.id.hex())
 
     def commitment(self) -> bytes:
@@ -80,11 +76,11 @@ class DataKey:
         return derive(self.secret, f"chunk hash {self.bank_id}")
 
     def encrypt(self, plain: Buffer, header: bytes, nonce: bytes, object_key: str) -> bytes:
-        """Return ciphertext and tag. `nonce` MUST be random; `object_key` is the object's key in the bank."""
+        """Return ciphertext and tag. `nonce` must be random; `object_key` is the object's key in the bank."""
         return self._cipher(object_key).encrypt(nonce, plain, self._aad(header, object_key))
 
     def decrypt(self, sealed: Buffer, header: bytes, nonce: bytes, object_key: str) -> bytes | None:
-        """Return the plain bytes; None when anything differs: key, header, bank, object key, or any bit."""
+        """Decrypt the ciphertext `sealed`. Return None if the key, header, bank, object key or any bit differs."""
         try:
             return self._cipher(object_key).decrypt(nonce, sealed, self._aad(header, object_key))
         except InvalidTag:
@@ -109,11 +105,8 @@ class KeyEncryptionKey:
         return derive(self.secret, "key id", KEK_ID_BYTES).hex()
 
     def wrap(self, data_key: DataKey, object_key: str, *, reads_only: bool = False) -> tuple[bytes, bytes]:
-        """Encrypt a data key. Returns the nonce (12 bytes) and the wrapped key (48 bytes). `object_key` is where it
-        will be stored.
-
-        `reads_only` is authenticated: a key that was wrapped to read old backups can never be used to encrypt.
-        """
+        """Encrypt a data key for storage at `object_key`. Return the nonce (12 bytes) and the wrapped key (48 bytes).
+        `reads_only` is authenticated, so a key that was wrapped to read old backups can never encrypt."""
         nonce = os.urandom(NONCE_BYTES)
         aad = _wrap_aad(data_key.bank_id, object_key, reads_only)
         return nonce, AESGCM(derive(self.secret, "wrap")).encrypt(nonce, data_key.secret, aad)
@@ -121,7 +114,7 @@ class KeyEncryptionKey:
     def unwrap(
         self, bank_id: str, object_key: str, nonce: bytes, wrapped: bytes, *, reads_only: bool = False
     ) -> bytes | None:
-        """Return the 32 bytes of the data key; None when this KEK did not wrap it at that place, for that use."""
+        """Return the 32 bytes of the data key; None when this KEK did not wrap it for this object key and use."""
         aad = _wrap_aad(bank_id, object_key, reads_only)
         try:
             secret = AESGCM(derive(self.secret, "wrap")).decrypt(nonce, wrapped, aad)
@@ -155,14 +148,14 @@ def parse_kek(content: bytes, where: str) -> KeyEncryptionKey:
             secret = base64.b64decode(content.strip(), validate=True)
         except ValueError:
             secret = b""
-    why = ""
+    problem = ""
     if len(secret) != KEY_BYTES:
-        why = f"is neither 32 bytes nor base64 of 32 bytes: {_found_in_place_of_key(content, secret)}"
+        problem = f"is neither 32 bytes nor base64 of 32 bytes: {_found_in_place_of_key(content, secret)}"
     elif len(set(secret)) < 8 or (secret.isascii() and secret.decode("ascii").isprintable()):
-        why = "is not random: a password or a pattern cannot be used as a key"
-    if why:
+        problem = "is not random: a password or a pattern cannot be used as a key"
+    if problem:
         raise InvalidSpec(
-            f"{where} {why}. An encrypted bank opens only with a key that it was given; for a new bank, create one"
+            f"{where} {problem}. An encrypted bank opens only with a key that it was given; for a new bank, create one"
             " with `cinderbank bank key generate FILE`",
             reason="BankKeyInvalid",
         )
@@ -185,7 +178,7 @@ def _found_in_place_of_key(content: bytes, decoded: bytes) -> str:
 
 
 def kek_of_file(content: bytes, where: str) -> KeyEncryptionKey:
-    """As `parse_kek`, for a file that an editor may have saved again, or that has the key in hex."""
+    """Parse a key like `parse_kek`, but also accept hex, and a file that an editor has saved again."""
     if len(content) != KEY_BYTES:
         with suppress(InvalidSpec):
             text = "".join(text_of(content, where).split())
@@ -264,7 +257,7 @@ class KeyListing:
     retired: frozenset[str]
     """KEKs that were removed."""
     spent: frozenset[str] = frozenset()
-    """Data keys that are marked as spent."""
+    """Data keys that never encrypt again, because a removed KEK could unwrap them."""
     once: frozenset[tuple[str, str]] = frozenset()
     """Data key and KEK of the wrapped keys of which only one copy is left."""
 
@@ -277,42 +270,40 @@ class KeyListing:
         return data_key_id not in self.spent and not self.wrapped[data_key_id] & self.retired
 
     def is_of_nobody(self, data_key_id: str) -> bool:
-        """Return True when only removed KEKs unwrap this data key. Then somebody who has such a KEK has put it there,
-        and it is ignored."""
+        """Return True if only removed KEKs unwrap this data key. It is ignored, as a holder of one has planted it."""
         return self.wrapped[data_key_id] <= self.retired
 
     def returned(self) -> frozenset[str]:
-        """Return the removed KEKs that unwrap data keys of ours again."""
+        """Return the removed KEKs that again wrap a data key which a current KEK also wraps."""
         ours = (kek_ids for name, kek_ids in self.wrapped.items() if not self.is_of_nobody(name))
         return frozenset().union(*ours) & self.retired
 
 
 def made_seconds(data_key_id: str) -> float:
-    """Return when a data key was made, since 1970."""
+    """Return the creation time of a data key, in seconds since 1970."""
     return int(data_key_id[:12], 16) / 1000
 
 
 def list_keys(store: ObjectStore) -> KeyListing:
-    """List the keys of a bank with two LISTs; foreign objects are skipped. Raises DataCorrupt after MAX_KEY_OBJECTS
-    objects."""
+    """List the bank's keys with two LISTs, skipping foreign objects. Raises DataCorrupt above `MAX_KEY_OBJECTS`."""
     copies: Counter[str] = Counter()
-    for place in redundancy.both(layout.KEYS):
-        for number, row in enumerate(store.list_keys(place)):
+    for prefix in redundancy.both(layout.KEYS):
+        for number, row in enumerate(store.list_keys(prefix)):
             if number >= MAX_KEY_OBJECTS:
                 raise DataCorrupt(f"{store.where()}: more than {MAX_KEY_OBJECTS} objects in keys/")
             copies[layout.first(row.key)] += 1
     wrapped: dict[str, set[str]] = {}
-    once = set()
+    single_copies = set()
     for key in sorted(copies):
         if (pair := layout.parse_wrapped_key(key)) is not None:
             wrapped.setdefault(pair[0], set()).add(pair[1])
             if copies[key] == 1:
-                once.add(pair)
+                single_copies.add(pair)
     return KeyListing(
         {name: frozenset(kek_ids) for name, kek_ids in wrapped.items()},
         frozenset(filter(None, map(layout.parse_retired_key, copies))),
         frozenset(filter(None, map(layout.parse_spent_key, copies))),
-        frozenset(once),
+        frozenset(single_copies),
     )
 
 
@@ -329,7 +320,7 @@ def unwrap(store: ObjectStore, bank_id: str | None, data_key_id: str, kek: KeyEn
 
 
 def unwrap_body(body: bytes, bank_id: str | None, data_key_id: str, kek: KeyEncryptionKey) -> DataKey:
-    """As `unwrap`, for the bytes of one copy."""
+    """Return the data key in one stored copy, after verifying its commitment. Raises what `unwrap` raises."""
     key = layout.wrapped_key(data_key_id, kek.id)
     found = WrappedKey.parse(body, key)
     if (found.data_key_id, found.kek_id) != (data_key_id, kek.id):
@@ -345,12 +336,12 @@ def unwrap_body(body: bytes, bank_id: str | None, data_key_id: str, kek: KeyEncr
     return data_key
 
 
-def _of_another_bank(key: str, its_id: str, our_id: str) -> InvalidSpec:
-    """The error for a key of another bank: two banks were copied into one place, or a new bank was created there before
-    a copy arrived."""
+def _of_another_bank(key: str, other_id: str, our_id: str) -> InvalidSpec:
+    """Return the error for a key of another bank. Either two banks were copied to one location, or a new bank was
+    created there before a copy arrived."""
     return InvalidSpec(
-        f"{key} belongs to bank {its_id}, but bank.json here to bank {our_id}: encrypted backups can be read in their"
-        f" own bank only. They are not lost, so delete none of them: copy bank {its_id} to an empty location,"
+        f"{key} belongs to bank {other_id}, but bank.json here to bank {our_id}: encrypted backups can be read in their"
+        f" own bank only. They are not lost, so delete none of them: copy bank {other_id} to an empty location,"
         " including its bank.json, before anything opens a bank there (docs/copies.md)",
         reason=OTHER_BANK,
     )
@@ -360,25 +351,24 @@ def put_wrapped(store: ObjectStore, data_key: DataKey, kek: KeyEncryptionKey, *,
     """Store the data key wrapped by this KEK, in two copies, and read it back. Returns the keys of the objects written.
 
     An existing wrapped key is kept; only a lost or damaged copy is replaced. Idempotent. Raises DataCorrupt. The caller
-    MUST call `take_back_removed` afterwards.
+    must call `undo_retired_wraps` afterwards.
     """
-    put = []
+    written = []
     data_key_id = data_key.id.hex()
     key = layout.wrapped_key(data_key_id, kek.id)
     if unwrap(store, data_key.bank_id, data_key_id, kek) is None:
         body = WrappedKey.make(data_key, kek, reads_only=reads_only).dump()
         store.put(key, body, if_absent=True)
-        put.append(key)
-    put += redundancy.mend(store, key, MAX_CONTROL_BYTES, lambda body: WrappedKey.parse(body, key))
+        written.append(key)
+    written += redundancy.mend(store, key, MAX_CONTROL_BYTES, lambda body: WrappedKey.parse(body, key))
     found = unwrap(store, data_key.bank_id, data_key_id, kek)
     if found is None or not hmac.compare_digest(found.secret, data_key.secret):
         raise DataCorrupt(f"data key {data_key_id} was stored for kek {kek.id}, but does not exist")
-    return put
+    return written
 
 
 def take_back_removed(store: ObjectStore, put: Iterable[str]) -> frozenset[str]:
-    """Delete the wrapped keys in `put`, just written, whose KEK was removed in the meantime. Returns the ids of these
-    KEKs.
+    """Delete the newly written wrapped keys in `put` whose KEK was removed meanwhile. Return the ids of these KEKs.
 
     To remove a KEK, its marker is written first, and then its wrapped keys are listed. To wrap by a KEK, the wrapped
     key is written first, and then the markers are listed. So at least one of the two sees the other. Nothing else is
@@ -386,28 +376,26 @@ def take_back_removed(store: ObjectStore, put: Iterable[str]) -> frozenset[str]:
     """
     put = list(put)
     retired = list_keys(store).retired if put else frozenset()
-    back, kek_ids = [], set()
+    to_delete, kek_ids = [], set()
     for key in put:
         pair = layout.parse_wrapped_key(layout.first(key))
         if pair is not None and pair[1] in retired:
-            # For a moment the removed KEK could unwrap it.
+            # For a moment the removed KEK could unwrap this data key.
             mark_spent(store, pair[0])
-            back.append(key)
+            to_delete.append(key)
             kek_ids.add(pair[1])
-    for batch in batched(back, BATCH_KEYS):
+    for batch in batched(to_delete, BATCH_KEYS):
         delete_or_raise(store, batch)
     return frozenset(kek_ids)
 
 
 def named(kek_ids: Iterable[str]) -> str:
-    """Return the first ids as text for a message."""
     ids = sorted(kek_ids)
     return ", ".join(ids[:8]) + (", ..." if len(ids) > 8 else "") or "none"
 
 
 def key_missing(store: ObjectStore, what: str) -> InvalidSpec:
-    """Return the error for encrypted data without a configured key; `what` names the data. It lists the KEKs that open
-    the bank."""
+    """Return the error for the encrypted data `what` if no key is configured. It lists the KEKs that open the bank."""
     return InvalidSpec(
         f"{what} is encrypted, but no key is configured; the bank at {store.where()} is opened by key(s)"
         f" {named(list_keys(store).kek_ids)}: name a Secret with one of them in the BackupBank's"

@@ -1,4 +1,4 @@
-"""The index of a backup: how the volume is cut into chunks, and the hash and place of each chunk.
+"""The index of a backup: how the volume is cut into chunks, and the hash and location of each chunk.
 
 All chunks of a volume have the same size, except the last. The index has an entry of 64 bytes for each, or of
 128 in a backup with patches (docs/bank-format.md lists the fields). It is stored in parts, so that memory does not grow with the volume.
@@ -28,18 +28,17 @@ from cinderbank.errors import BrokenInvariant, DataCorrupt, Unsupported
 DEFAULT_PART_ENTRIES = 65_536
 MAX_PART_ENTRIES = 65_536
 MOST_WIDE_PART_ENTRIES = 32_768
-"""With patches. So a part has at most 4 MiB in any backup."""
+"""The limit in a backup with patches, so that a part has at most 4 MiB in any backup."""
 ALLOCATION_BITS = 64
 GROUP_CHUNKS = 64
-"""The chunks whose patches may share a pack."""
+"""The number of consecutive chunks whose patches may share a pack."""
 MOST_PATCHES = 8
 FEWEST_BLOCKS, MOST_BLOCKS = 8, 4096
 
 
 @dataclass(frozen=True, slots=True)
 class Geometry:
-    """Sizes of a volume, its chunks and its index parts, in bytes. The constructor checks them (DataCorrupt), because
-    they also come from manifests."""
+    """The sizes of a volume, its chunks and its index parts. Validated (DataCorrupt), as manifests supply them too."""
 
     size_bytes: int
     chunk_bytes: int = DEFAULT_CHUNK_BYTES
@@ -70,7 +69,7 @@ class Geometry:
 
     @property
     def object_count(self) -> int:
-        """The objects that the index names have lower numbers: those of the chunks, then one for each group's hashes."""
+        """The exclusive limit of object numbers: one for each chunk, then one for each group's block hashes."""
         return self.chunk_count + (-(-self.chunk_count // GROUP_CHUNKS) if self.block_bytes else 0)
 
     @property
@@ -147,7 +146,6 @@ def columns(part: Buffer, entry_bytes: int = ENTRY_BYTES) -> npt.NDArray[np.void
 
 
 def part_holds(entry_bytes: int) -> Holds:
-    """Return the kind of the envelope of an index part."""
     return Holds.BY_KEY if entry_bytes == ENTRY_BYTES else Holds.WIDE_ENTRIES
 
 
@@ -164,7 +162,7 @@ class StoredObject(NamedTuple):
 
 
 class ObjectSet:
-    """A set of objects: one bit each, in pages, because an increment has few chunks of many sessions."""
+    """A set of objects: one bit each, in pages, because an incremental backup has few chunks of many sessions."""
 
     _PAGE_BITS = 4096
 
@@ -176,7 +174,7 @@ class ObjectSet:
         return bool(self._pages.get((ref, page), 0) >> bit & 1)
 
     def add(self, ref: AttemptRef, number: int) -> bool:
-        """Returns True if it is new."""
+        """Add an object, and return True if it was not in the set."""
         page, bit = divmod(number, self._PAGE_BITS)
         before = self._pages.get((ref, page), 0)
         self._pages[ref, page] = before | 1 << bit
@@ -184,7 +182,7 @@ class ObjectSet:
 
 
 class Named(NamedTuple):
-    """A StoredObject as an entry names it: `session` is a position in the manifest."""
+    """An index entry's reference to a `StoredObject`. `session` is a position in the manifest's sessions."""
 
     session: int
     attempt: int
@@ -220,7 +218,6 @@ def hole(index: int) -> Entry:
 
 
 def pack_entry(entry: Entry, entry_bytes: int = ENTRY_BYTES) -> bytes:
-    """Return the bytes of an entry."""
     flags, hashes = FLAG_HOLE if entry.is_hole else 0, entry.hashes or Named(0, 0, 0)
     if entry_bytes == ENTRY_BYTES and (entry.packs or entry.hashes):
         raise BrokenInvariant(f"chunk {entry.index} has patches in a backup without them")
@@ -241,7 +238,7 @@ def _form(geometry: Geometry) -> struct.Struct:
 def unpack_entry(
     body: bytes | bytearray | memoryview, offset: int, geometry: Geometry, sessions: int, where: str
 ) -> Entry:
-    """Return one entry, of any chunk. It is checked, and raises, as in `read_part`."""
+    """Parse and validate the index entry at `offset`, of any chunk. Raises what `read_part` raises."""
     fields = _form(geometry).unpack_from(body, offset)
     index = fields[2]
     if index >= geometry.chunk_count:
@@ -250,11 +247,8 @@ def unpack_entry(
 
 
 class PartBuilder:
-    """Builds index parts from entries that arrive in any order. NOT thread-safe.
-
-    Memory: one part (4 MiB with default geometry) for each part that still misses an entry, so at most one more than
-    there are chunks in flight.
-    """
+    """Builds index parts from entries that arrive in any order. Not thread-safe. Memory: one buffer (4 MiB by default)
+    for each incomplete part, so at most one more than there are chunks in flight."""
 
     def __init__(self, geometry: Geometry) -> None:
         self._geometry = geometry
@@ -263,15 +257,14 @@ class PartBuilder:
         self.parts_done = 0
 
     def add(self, entry: Entry) -> tuple[int, bytes] | None:
-        """Add one entry; each must be added exactly once. Returns number and bytes of the part that it completed, if
-        any."""
+        """Add an entry, exactly once. Return the number and bytes of the part that it completes, if any."""
         part, position = divmod(entry.index, self._geometry.part_entries)
         width = self._geometry.entry_bytes
         self._opened(part)[position * width : (position + 1) * width] = pack_entry(entry, width)
         return self._given(part, 1)
 
     def add_holes(self, first: int, count: int) -> tuple[int, bytes] | None:
-        """As `add`, for `count` holes from chunk `first` on. All of them must belong to ONE part."""
+        """Add `count` holes from chunk `first` on, all within one part. Return the part if complete, as `add` does."""
         part, position = divmod(first, self._geometry.part_entries)
         holes = columns(self._opened(part), self._geometry.entry_bytes)[position : position + count]
         holes["index"] = np.arange(first, first + count, dtype=np.uint32)
@@ -354,8 +347,8 @@ Numbers = npt.NDArray[np.uint32]
 
 
 def named_objects(rows: npt.NDArray[np.void], *, with_hashes: bool) -> tuple[Numbers, Numbers]:
-    """Return the number of each object that these `columns` name, and `session << 16 | attempt` of each. A pack comes once
-    for each of its chunks. Nothing is checked."""
+    """Return two arrays for the objects that these `entry_columns` refer to: their numbers, and their `session << 16 |
+    attempt`. A pack appears once for each of its chunks. Nothing is validated."""
     rows = rows[rows["flags"] != FLAG_HOLE]
     numbers, owners = [rows["index"]], [rows["session"].astype(np.uint32) << 16 | rows["attempt"]]
     if rows.dtype == WIDE_ENTRY_COLUMNS:
@@ -371,15 +364,14 @@ def named_objects(rows: npt.NDArray[np.void], *, with_hashes: bool) -> tuple[Num
 
 
 def own_places(part: Buffer, entry_bytes: int = ENTRY_BYTES) -> Iterator[tuple[int, Numbers]]:
-    """Yield, for each attempt, the numbers of the chunks and packs that this backup stored itself, from the plain bytes
-    of a part."""
+    """Yield each attempt of the backup's own session, with the numbers of its chunks and packs in this index part."""
     numbers, owners = named_objects(columns(part, entry_bytes), with_hashes=False)
     for attempt in np.unique(owners[owners >> 16 == 0]):
         yield int(attempt), np.unique(numbers[owners == attempt])
 
 
 class ContentSummary:
-    """Computes the content hash and the amount of data from an index, part by part. NOT thread-safe."""
+    """Computes the content hash and the amount of data from an index, part by part. Not thread-safe."""
 
     def __init__(self, geometry: Geometry) -> None:
         self._geometry = geometry
@@ -395,7 +387,6 @@ class ContentSummary:
         self._last_allocation = int(maps[-1])
 
     def content_hash(self) -> str:
-        """Return the content hash: 64 hex digits."""
         return self._sha256.hexdigest()
 
     def data_bytes(self) -> int:

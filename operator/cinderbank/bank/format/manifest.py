@@ -1,7 +1,7 @@
 """The manifest of a backup: describes the volume, and lists the parts of the index with their hashes.
 
 Only an encrypted manifest may contain the key of an encrypted volume. Its encryption is bound to the bank and to its
-own object key (bank.format.crypto), so the volume's key cannot be moved to another backup. docs/bank-format.md.
+own object key (bank.format.crypto), so the volume's key cannot be moved to another backup. See docs/bank-format.md.
 """
 
 from __future__ import annotations
@@ -37,19 +37,19 @@ class EscrowedKey:
 
     def to_fields(self) -> dict[str, Any]:
         """Return the field `volume_encryption` of a manifest, without the id that the key has at its own site."""
-        about, secret = asdict(self.encryption), asdict(self.secret)
+        encryption, secret = asdict(self.encryption), asdict(self.secret)
         secret["payload"] = base64.b64encode(self.secret.payload).decode("ascii")
-        del about["key_id"]
-        return {**about, "key": secret}
+        del encryption["key_id"]
+        return {**encryption, "key": secret}
 
     @classmethod
     def parse(cls, fields: Fields) -> EscrowedKey:
-        """Parse that field. Raises DataCorrupt, whose message never contains a value."""
+        """Parse a manifest's `volume_encryption`. Raises DataCorrupt, whose message never contains a value."""
         key = fields.object("key")
         try:
             payload = base64.b64decode(key.text("payload", MAX_BASE64_CHARS), validate=True)
         except ValueError:
-            # Not `from`: its text may repeat what was read.
+            # The cause is not chained, because its message may contain the key.
             raise key.bad("payload", "not base64") from None
         if not 1 <= len(payload) <= MAX_PAYLOAD_BYTES:
             raise key.bad("payload", f"not 1 to {MAX_PAYLOAD_BYTES} bytes")
@@ -125,12 +125,11 @@ class Manifest:
     zero_bytes: int = 0
     source_hash: SourceHash = field(default_factory=SourceHash)
     hash_key: str | None = None
-    """The data key that the chunk hashes are keyed by; None in an unencrypted backup. Hashes of two backups can be
-    compared only when it is equal."""
+    """The data key that keys the chunk hashes, if encrypted. Hashes are comparable only under the same key."""
     escrow: EscrowedKey | None = None
     """Set if and only if `description.encryption` is; only in an encrypted manifest."""
     intent_id: str | None = None
-    """The id of the intent that protected the borrowed chunks; None when nothing was borrowed."""
+    """The id of the intent that pinned the reused chunks; None if none were reused."""
     lock: LockClaim | None = None
     stamps: StampsRef | None = None
 
@@ -149,7 +148,7 @@ class Manifest:
         return AttemptRef(*self.sessions[entry.session], entry.attempt)
 
     def objects(self, entry: Entry) -> tuple[StoredObject, ...]:
-        """Return all that a chunk needs: its full object, then the packs of its patches."""
+        """Return the objects that a chunk needs: its full object, then the packs of its patches."""
         return StoredObject(self.owner(entry), entry.index, entry.stored_bytes), *map(self.resolved, entry.packs)
 
     def resolved(self, named: Named) -> StoredObject:
@@ -157,17 +156,17 @@ class Manifest:
 
 
 def object_digest(body: bytes) -> str:
-    """Return the digest by which a seal names a manifest: `sha256:<hex>` of the stored object."""
+    """Return the digest by which a commit record names a manifest: `sha256:<hex>` of the stored object."""
     return f"sha256:{hashlib.sha256(body).hexdigest()}"
 
 
 def dump(manifest: Manifest) -> bytes:
     """Return the canonical bytes. Raises DataCorrupt for a description that the parser would refuse."""
-    about = asdict(manifest.description)
-    encrypted_volume = about.pop("encryption") is not None
+    backup = asdict(manifest.description)
+    encrypted_volume = backup.pop("encryption") is not None
     if encrypted_volume != (manifest.escrow is not None) or (encrypted_volume and manifest.hash_key is None):
         raise BrokenInvariant("the key of an encrypted volume is missing, or would be stored unencrypted")
-    content = {name: about.pop(name) for name in CONTENT_FIELDS} | {
+    content = {name: backup.pop(name) for name in CONTENT_FIELDS} | {
         "zero_bytes": manifest.zero_bytes,
         "chunk_bytes": manifest.geometry.chunk_bytes,
         "chunk_hash": HASH_ALGORITHM,
@@ -175,13 +174,13 @@ def dump(manifest: Manifest) -> bytes:
     }
     if manifest.hash_key is not None:
         content |= {"chunk_hash": KEYED_HASH_ALGORITHM, "hash_key": manifest.hash_key}
-    if about["server"] is None:
-        del about["server"]
-    about["snapshot_at"] = about["snapshot_at"].astimezone(UTC).isoformat()
+    if backup["server"] is None:
+        del backup["server"]
+    backup["snapshot_at"] = backup["snapshot_at"].astimezone(UTC).isoformat()
     fields = {
         "bank_id": manifest.bank_id,
         "intent_id": manifest.intent_id,
-        "backup": about,
+        "backup": backup,
         "content": content,
         "sessions": [{"site": s.site, "id": s.backup_id} for s in manifest.sessions],
         "data_keys": [],
@@ -204,7 +203,7 @@ def dump(manifest: Manifest) -> bytes:
         required.append(VOLUME_ENCRYPTION)
     body = to_json(fields, NAME, *required)
     # Fail now and not at restore, for example for a tag of 5000 characters.
-    _parse(body, f"manifest of backup {about['backup_id']}")
+    _parse(body, f"manifest of backup {backup['backup_id']}")
     return body
 
 
@@ -271,7 +270,7 @@ def _part(fields: Fields) -> PartRef:
 
 
 def _stamps(document: Fields, geometry: Geometry) -> StampsRef | None:
-    """None if the field is absent or invalid: a hint never prevents a restore."""
+    """Return the field `stamps`, or None if it is absent or invalid: a hint must never prevent a restore."""
     try:
         fields = document.object("stamps")
         parts = tuple(map(_part, fields.objects("parts", geometry.part_count)))
@@ -287,7 +286,7 @@ def _sessions(document: Fields, own: BackupDescription) -> tuple[SessionRef, ...
     if not sessions or sessions[0] != (own.site, own.backup_id):
         raise document.bad("sessions", "the first one is not the backup's own")
     if any(session.site != own.site for session in sessions):
-        # Before it deletes chunks, a collection reads only the backups of this volume at this site.
+        # Before it deletes chunks, garbage collection reads only the backups of this volume at this site.
         raise document.bad("sessions", "names a session of another site")
     return sessions
 

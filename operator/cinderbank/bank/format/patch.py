@@ -47,18 +47,18 @@ class Patch:
     index: int
     """The number of its chunk."""
     hash: bytes
-    """Of the chunk after this patch."""
+    """The hash of the chunk after this patch."""
     chunk_bytes: int
     block_bytes: int
     below: tuple[Below, ...]
-    """The full chunk, then the packs of the earlier patches."""
+    """The objects that the patch is applied to: the full chunk, then the packs of the earlier patches."""
     bitmap: bytes
     blocks: bytes
     """An unencrypted envelope with the blocks whose bit is set."""
 
     @property
     def head(self) -> bytes:
-        """All but the blocks. Patches with the same head have the same effect."""
+        """The encoded header: everything except the blocks. Patches with equal headers have the same effect."""
         shifts = self.chunk_bytes.bit_length() - 1, self.block_bytes.bit_length() - 1
         below = (_BELOW.pack(each.backup_id.encode("ascii"), each.attempt, each.number) for each in self.below)
         return b"".join((_HEAD.pack(self.index, self.hash, *shifts, len(self.below)), *below, self.bitmap))
@@ -83,7 +83,7 @@ class Patch:
 def make_patch(
     envelope: Envelope, index: int, digest: bytes, padded: Buffer, mask: Mask, below: Sequence[StoredObject]
 ) -> Patch:
-    """Return the patch with these blocks of a chunk. `digest` is the hash of the chunk."""
+    """Return a patch with the blocks of `padded` that `mask` selects. `digest` is the hash of the chunk."""
     blocks = np.frombuffer(padded, np.uint8).reshape(len(mask), -1)
     bitmap = np.packbits(mask, bitorder="little").tobytes()
     inner = envelope.compress(blocks[mask].reshape(-1).data)
@@ -98,7 +98,7 @@ def encode_pack(envelope: Envelope, patches: Sequence[Patch], key: str) -> Body:
 def decode_pack(envelope: Envelope, body: bytes, most_bytes: int, key: str) -> dict[int, Patch]:
     """Return the patches by the number of their chunk. `most_bytes` is the chunk size. Raises as `Envelope.decode`."""
     rest = memoryview(envelope.hashed(body, most_bytes, key, Holds.PATCHES))
-    found: dict[int, Patch] = {}
+    patches: dict[int, Patch] = {}
 
     def take(length: int) -> bytes:
         nonlocal rest
@@ -109,7 +109,7 @@ def decode_pack(envelope: Envelope, body: bytes, most_bytes: int, key: str) -> d
 
     while rest:
         index, digest, chunk_shift, block_shift, count = _HEAD.unpack(take(_HEAD.size))
-        if index in found or len(found) == GROUP_CHUNKS or not 1 <= count <= MOST_PATCHES:
+        if index in patches or len(patches) == GROUP_CHUNKS or not 1 <= count <= MOST_PATCHES:
             raise DataCorrupt(f"{key}: the patch of chunk {index} is one too many, or is based on {count} objects")
         try:
             sizes = Geometry(1, 1 << chunk_shift, 1, 1 << block_shift)
@@ -120,8 +120,8 @@ def decode_pack(envelope: Envelope, body: bytes, most_bytes: int, key: str) -> d
         blocks = take(_LENGTH.unpack(take(_LENGTH.size))[0])
         if not any(bitmap) or len(blocks) <= HEADER_BYTES:
             raise DataCorrupt(f"{key}: the patch of chunk {index} has no blocks")
-        found[index] = Patch(index, digest, sizes.chunk_bytes, sizes.block_bytes, below, bitmap, blocks)
-    return found
+        patches[index] = Patch(index, digest, sizes.chunk_bytes, sizes.block_bytes, below, bitmap, blocks)
+    return patches
 
 
 def _below(packed: bytes, key: str) -> Below:
@@ -133,7 +133,7 @@ def _below(packed: bytes, key: str) -> Below:
 
 
 def patched(envelope: Envelope, full: Buffer, patches: Sequence[Patch], key: str) -> Buffer:
-    """Return a chunk after these patches, the oldest first. The caller compares its hash."""
+    """Return the chunk `full` with these patches applied, oldest first. The caller verifies its hash."""
     padded = np.zeros(max(patches[0].chunk_bytes, len(full)), np.uint8)
     padded[: len(full)] = np.frombuffer(full, np.uint8)
     for each in patches:

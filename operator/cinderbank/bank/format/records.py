@@ -1,4 +1,4 @@
-"""Reads and writes the JSON objects of a bank, such as intent, seal, tombstone and roll.
+"""Reads and writes the JSON objects of a bank, such as intent, commit record, tombstone and deletion record.
 
 Writing: keys are sorted, without white space, in ASCII, so that equal content is equal bytes. Reading: sizes are
 limited, duplicate keys and NaN are refused, and every field is checked by name, type and range; failures are
@@ -7,8 +7,8 @@ that a changed byte is found without any other object.
 
 An unknown major version or an unknown required feature is refused; unknown optional features and fields are ignored.
 
-Seals and tombstones contain nothing random, and no time of their own, so that writing one again writes the same bytes: a retry can
-compare them and recognise its own first attempt.
+Commit records and tombstones contain nothing random, and no time of their own, so that writing one again writes the
+same bytes: a retry can compare them and recognise its own first attempt.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ MAX_STRUCTURE = 1_000_000
 """The maximum number of `[`, `{` and `,` in one object: 16 MiB of `{},` would become 400 MiB of Python objects."""
 FORMAT_MAJOR = 1
 ENCRYPTION = "encryption"
-"""A required feature of the seal of an encrypted backup: a reader that cannot decrypt reports it by name."""
+"""A required feature of an encrypted backup's commit record: a reader that cannot decrypt reports it by name."""
 VOLUME_ENCRYPTION = "volume-encryption"
 """A required feature of the manifest of an encrypted volume's backup: a reader that does not know it would restore the
 ciphertext without its key, and nobody could ever read that volume."""
@@ -56,10 +56,9 @@ def canonical(document: Mapping[str, Any]) -> bytes:
 
 
 def to_json(fields: Mapping[str, Any], name: str, *required: str) -> bytes:
-    """Return the canonical bytes of an object of the kind `name`. `required` are features that a reader must know to
-    read it correctly."""
-    stamp = {"name": name, "major": FORMAT_MAJOR, "required": sorted(required), "optional": []}
-    return with_sum({"format": stamp, **fields})
+    """Return the canonical bytes of an object of the kind `name`. A reader must know the features in `required`."""
+    format_field = {"name": name, "major": FORMAT_MAJOR, "required": sorted(required), "optional": []}
+    return with_sum({"format": format_field, **fields})
 
 
 def with_sum(document: Mapping[str, Any]) -> bytes:
@@ -85,8 +84,7 @@ def _unique(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
 
 
 class Fields:
-    """Reads the fields of one JSON object and checks their types. Unknown fields, which a newer version may have
-    written, are ignored."""
+    """Reads and validates the fields of one JSON object. Unknown fields, as from a newer version, are ignored."""
 
     def __init__(self, fields: Mapping[str, Any], where: str) -> None:
         self._fields = fields
@@ -150,7 +148,7 @@ class Fields:
         return value
 
     def checked(self, name: str, valid: Callable[[str], bool], what: str) -> str:
-        """A string that fits a pattern."""
+        """Return a string field that `valid` accepts. `what` names the expected value in the error."""
         value = self.text(name)
         if not valid(value):
             raise self.bad(name, f"not a {what}")
@@ -175,12 +173,12 @@ class Fields:
         return value
 
     def moment(self, name: str) -> datetime:
-        """A time in UTC."""
+        """Return an ISO 8601 field as a time in UTC."""
         try:
             moment = datetime.fromisoformat(self.text(name, 64))
             if moment.tzinfo is not None:
                 return moment.astimezone(UTC)
-        # OverflowError: an offset can push year 1 or 9999 over the edge.
+        # OverflowError: an offset can push year 1 or 9999 out of range.
         except (ValueError, OverflowError) as error:
             raise self.bad(name, "not an ISO 8601 time") from error
         raise self.bad(name, "has no UTC offset")
@@ -204,10 +202,10 @@ class Fields:
             raise self.bad(name, "not an object")
         return Fields(value, f"{self.where}: {name}")
 
-    def _list(self, name: str, most: int) -> list[Any]:
+    def _list(self, name: str, max_items: int) -> list[Any]:
         value = self._get(name)
-        if not isinstance(value, list) or len(value) > most:
-            raise self.bad(name, f"not a list of at most {most}")
+        if not isinstance(value, list) or len(value) > max_items:
+            raise self.bad(name, f"not a list of at most {max_items}")
         return value
 
     def objects(self, name: str, most: int) -> list[Fields]:
@@ -239,7 +237,7 @@ class BankHeader:
     bank_id: str
     created: str
     has_patches: bool = False
-    """True if backups have patches unless their writer is told otherwise."""
+    """True if backups have patches unless their writer is configured otherwise."""
     NAME = "cinderbank"
 
     @classmethod
@@ -259,8 +257,8 @@ class BankHeader:
 
 @dataclass(frozen=True, slots=True)
 class BaseRef:
-    """A backup that an intent protects from deletion ("pins"). The volume tells where its manifest is, even after the
-    seal is deleted; None in an intent of an older version."""
+    """A backup that an intent protects from deletion ("pins"). `volume_id` locates its manifest even after the commit
+    record is deleted; it is None in an intent of an older version."""
 
     site: str
     backup_id: BackupId
@@ -269,14 +267,13 @@ class BaseRef:
 
 @dataclass(frozen=True, slots=True)
 class Intent:
-    """Protects what a running session uses: `bases` must not be deleted while it exists. `volume_id` is set for a
-    writer and None for a reader."""
+    """Announces a running writer, or a reader if `volume_id` is None. `bases` must not be deleted while it exists."""
 
     volume_id: VolumeId | None
     bases: tuple[BaseRef, ...] = ()
     intent_id: str = field(default_factory=lambda: str(uuid.uuid4()), compare=False)
     """Distinguishes this intent from a later one at the same key, written after this one was lost: the later one does
-    not protect what was borrowed under this one."""
+    not protect what was reused under this one."""
     NAME = "cinderbank-intent"
 
     def dump(self) -> bytes:
@@ -303,16 +300,16 @@ class Intent:
 
 SEAL_OK = "OK"
 SEAL_VOID = "VOID"
-"""A collection writes this seal for a dead session, which then can never become a backup."""
+"""Garbage collection writes this state for a dead session, which then can never become a backup."""
 
 
 @dataclass(frozen=True, slots=True)
 class LockClaim:
-    """Says that objects of a backup were locked. In a manifest: all that it needs but the seal. In a seal: all."""
+    """Declares that a backup's objects have an Object Lock. In a manifest, this excludes the commit record."""
 
     retention: Retention
     since: datetime
-    """When the last of them was locked, by the clock of the writer."""
+    """When the last object was locked, by the clock of the writer."""
     shared: str = ""
     """A hash of the versions of bank.json and keys/ that were locked."""
 
@@ -322,7 +319,7 @@ class LockClaim:
 
     @classmethod
     def of(cls, document: Fields) -> LockClaim | None:
-        """Parse the field `lock`. One that is not understood claims nothing, and must not make a backup unreadable."""
+        """Parse the field `lock`. Return None if it is absent or invalid, which must not make a backup unreadable."""
         with suppress(DataCorrupt, ValueError):
             lock = document.object("lock")
             retention = Retention(LockMode(lock.text("mode")), lock.moment("until"))
@@ -332,7 +329,7 @@ class LockClaim:
 
 @dataclass(frozen=True, slots=True)
 class Seal:
-    """The seal commits a backup. It contains the sizes, so that listing backups needs no manifests."""
+    """Makes a backup exist. It contains the sizes, so that listing backups needs no manifests."""
 
     state: str
     manifest_digest: str
@@ -384,28 +381,25 @@ class Seal:
 
 
 VOID = Seal(SEAL_VOID, "sha256:" + "0" * 64, 0, 0)
-"""The seal that ends a session. It names no manifest, and its bytes are always the same."""
+"""The commit record that ends a session. It names no manifest, and its bytes are always the same."""
 
 
 class Cause(StrEnum):
-    """Why a session has a tombstone."""
-
     DISCARDED = "Discarded"
-    """It never became a backup: no other backup borrows its chunks."""
+    """The session never became a backup, so no other backup reuses its chunks."""
     DELETING = "Deleting"
-    """It was a backup that is being deleted: its roll is not written yet."""
+    """The backup is being deleted. Its deletion record is not written yet."""
     DELETED = "Deleted"
-    """It was a backup, and its roll was written. While the roll cannot be found, its chunks are kept."""
+    """The backup's deletion record was written. While that record cannot be found, the chunks are kept."""
 
 
 @dataclass(frozen=True, slots=True)
 class Tombstone:
-    """Marks a session as deleted or discarded, permanently. The volume tells where manifest and index were; None when
-    nothing in the bank told it."""
+    """Permanently marks a session as deleted or discarded. `volume_id`, if known, locates its manifest and index."""
 
     volume_id: VolumeId | None
     cause: Cause | None = Cause.DISCARDED
-    """None in a tombstone of version 0.1.0: the session may have been a backup, and no roll was written."""
+    """None in a tombstone of version 0.1.0, which wrote no deletion records. The session may have been a backup."""
     NAME = "cinderbank-tomb"
 
     def dump(self) -> bytes:
@@ -429,11 +423,8 @@ MAX_ROLL_IDS = 15_000
 
 @dataclass(frozen=True, slots=True)
 class DeletionRecord:
-    """The backups of one volume at one site at the moment when one of them was deleted: `live` ones, and those that are
-    `over`.
-
-    Only backups in `live`, and later ones that borrow from these, can need chunks of a session in `over`.
-    """
+    """The existing (`live`) and deleted (`over`) backups of one volume at one site, at the time of a deletion. Only
+    backups in `live`, and later ones that reuse their chunks, can need chunks of a session in `over`."""
 
     live: frozenset[BackupId]
     over: frozenset[BackupId]
@@ -441,8 +432,8 @@ class DeletionRecord:
 
     @property
     def deleted(self) -> frozenset[BackupId]:
-        """Those of `over` that were not brought back. One that was is in both lists: it is kept like any backup, and
-        never lends again, because an older copy of this roll would not know who has borrowed."""
+        """The deleted sessions, without undeleted ones. Those are in both lists and are kept like any backup, but their
+        chunks are never reused, because an older copy of this record would not list the backups that need them."""
         return self.over - self.live
 
     def dump(self) -> bytes:

@@ -1,10 +1,10 @@
-"""Shows a bucket with versions as it was at a time, read-only.
+"""Shows a versioned bucket as it was at a given time, read-only.
 
 An object is the newest of its versions that was written until then, and absent if that is a delete marker.
 
-Ceph and SeaweedFS give a version the present time whenever its lock is extended, which a thief can do as well. In such a
-store the time of a locked version only says that it is not younger. What a bank locks is written once, so its first
-version is taken as soon as the object is known to have existed: by the time in its id, or in the seal of its backup.
+Ceph and SeaweedFS give a version the present time whenever its lock is extended, which an attacker can do as well. In
+such a store the time of a locked version is only an upper bound. What a bank locks is written once, so its first
+version is taken as soon as the object is known to have existed: by the time in its id, or in its commit record.
 """
 
 from __future__ import annotations
@@ -45,14 +45,14 @@ from cinderbank.bank.store.versions import (
 from cinderbank.errors import Forbidden, InvalidSpec
 
 KEPT_VERSIONS = 50_000
-"""Of chunks, so that reading one takes one request: some 20 MiB."""
+"""Chunk versions are cached, so that reading a chunk takes one request. This many use about 20 MiB."""
 SETTLED = timedelta(minutes=1)
-"""From a seal until its writer has finished. The time to open a bank is no later: before a thief destroys anything, he
-may add what misleads a restore, such as reports of damage."""
+"""The time from a commit until its writer has finished. A bank should be opened no later than that: before destroying
+anything, an attacker may add objects that mislead a restore, such as damage reports."""
 
 
 def shown(moment: datetime) -> str:
-    """Return a time as `at` takes it, without loss."""
+    """Format a time for the setting `at`, keeping its milliseconds."""
     exact = moment.astimezone(UTC).isoformat(timespec="milliseconds" if moment.microsecond else "seconds")
     return exact.replace("+00:00", "Z")
 
@@ -68,21 +68,21 @@ class _Page:
 
 
 class View(Forwarding, ABC):
-    """A read-only ObjectStore with one version of each key, as `choose` says. Thread-safe."""
+    """A read-only `ObjectStore` that shows the version of each key that `choose` selects. Thread-safe."""
 
     def __init__(self, store: VersionedStore) -> None:
         super().__init__(store)
         self._pages: OrderedDict[str, list[_Page]] = OrderedDict()
-        """The last two of each folder of chunks: reads are not quite in order."""
+        """The last two pages of each chunk folder, because reads are not quite in order."""
         self._kept = 0
         self._lock = threading.RLock()
 
     @abstractmethod
     def choose(self, versions: Iterator[Version]) -> Version | None:
-        """Return the one to show of the versions of a key, which come newest first; None if the key is absent."""
+        """Select the version to show among those of one key (newest first); None if the key counts as absent."""
 
     def version(self, key: str) -> Version | None:
-        """Raises as `require_versions` for bank.json, which every reader needs."""
+        """Return the version to show. For bank.json, which every reader needs, raises as `require_versions` does."""
         if layout.is_chunk(key):
             return self._chunk(key)
         found = self.choose(of_key(self.inner, key))
@@ -102,11 +102,11 @@ class View(Forwarding, ABC):
                 pages[:] = [page, *pages[:1]]
                 while self._kept > KEPT_VERSIONS:
                     self._kept -= sum(len(each.versions) + 1 for each in self._pages.popitem(last=False)[1])
-        at = bisect_left(page.versions, key, key=attrgetter("key"))
-        return page.versions[at] if at < len(page.versions) and page.versions[at].key == key else None
+        position = bisect_left(page.versions, key, key=attrgetter("key"))
+        return page.versions[position] if position < len(page.versions) and page.versions[position].key == key else None
 
     def _page(self, folder: str, key: str) -> _Page:
-        # From the 256 chunks around this one on. With two versions for each key it takes two requests.
+        # Start at the block of 256 chunks that contains `key`. With two versions per key, a page takes two requests.
         first, count, last, versions = key[:-2], 0, "", list[Version]()
         for last, found in by_key(self.inner, folder, first):
             versions.extend(filter(None, [self.choose(found)]))
@@ -128,18 +128,18 @@ class View(Forwarding, ABC):
 
     def list_keys(self, prefix: str, delimiter: str = "", start_after: str = "") -> Iterator[Listed]:
         # The store's own common prefixes would also name folders that did not exist then.
-        told, after = "", start_after
+        subfolder, after = "", start_after
         while True:
             skipped = 0
             for key, versions in by_key(self.inner, prefix, after):
-                if told and key.startswith(told):
-                    if (skipped := skipped + 1) >= PAGE_VERSIONS // 2 and key < f"{told}~":
-                        after = f"{told}~"
+                if subfolder and key.startswith(subfolder):
+                    if (skipped := skipped + 1) >= PAGE_VERSIONS // 2 and key < f"{subfolder}~":
+                        after = f"{subfolder}~"
                         break
                 elif (version := self.choose(versions)) is not None:
                     if delimiter and (end := key.find(delimiter, len(prefix))) >= 0:
-                        told, skipped = key[: end + 1], 0
-                        yield Listed(told, is_prefix=True)
+                        subfolder, skipped = key[: end + 1], 0
+                        yield Listed(subfolder, is_prefix=True)
                     else:
                         yield version.row
             else:
@@ -156,19 +156,19 @@ class View(Forwarding, ABC):
 
 
 class Originals(View):
-    """Each object as it was first written, also if it was deleted since."""
+    """Shows each object as it was first written, even if it has been deleted since."""
 
     def choose(self, versions: Iterator[Version]) -> Version | None:
         return oldest(versions)
 
     def header_of(self, version: Version) -> BankHeader | None:
-        """None if it cannot be read."""
+        """Read a version of bank.json; None if it is unreadable."""
         with suppress(*redundancy.DAMAGE):
             return BankHeader.parse(self.inner.get_version(version, MAX_CONTROL_BYTES) or b"", version.key)
         return None
 
     def created_at(self, version: Version) -> datetime | None:
-        """What a version of bank.json says of its age."""
+        """Return the creation time that a version of bank.json states; None if it is unreadable."""
         with suppress(ValueError, OverflowError):
             return (
                 datetime.fromisoformat(header.created).astimezone(UTC) if (header := self.header_of(version)) else None
@@ -177,35 +177,35 @@ class Originals(View):
 
     @cached_property
     def _header(self) -> tuple[datetime, datetime | None] | None:
-        """When bank.json was first written, by the store and by its own words."""
+        """When bank.json was first written, according to the store and according to its own content."""
         version = self.version(layout.BANK) or self.version(layout.second(layout.BANK))
         return None if version is None else (version.last_modified, self.created_at(version))
 
     def has_moved_times(self, at: datetime) -> bool:
-        """True if the store is known to move times, or if bank.json, the first object of a bank, seems younger than it is
-        or than `at`. Nobody can make it so in another store, as long as it is locked: so no backup can be forged into the
-        past there."""
+        """Return True if the store changes the times of versions: it is known to, or bank.json, a bank's first object,
+        seems younger than its stated creation time or than `at`. In other stores nobody can fake this while bank.json
+        is locked, so no backup can be backdated there."""
         if self._header is None:
             return False
         written, created = self._header
         return moves_times(self.inner) or written > at or created is None or written > created + SKEW
 
     def seal_of(self, version: Version) -> Seal | None:
-        """None if it cannot be read."""
+        """Read a version of a commit record; None if it is unreadable."""
         with suppress(*redundancy.DAMAGE):
             return Seal.parse(self.inner.get_version(version, MAX_CONTROL_BYTES) or b"", version.key)
         return None
 
     def sealed_at(self, version: Version, seal: Seal | None) -> datetime:
-        """Return when the first version of a seal was written."""
-        claim = seal.lock if seal else None
-        if claim is None or claim.since >= version.last_modified or not self.has_moved_times(claim.since + SETTLED):
+        """Return when a commit record was first written; by its declared lock if the store has changed its time."""
+        lock = seal.lock if seal else None
+        if lock is None or lock.since >= version.last_modified or not self.has_moved_times(lock.since + SETTLED):
             return version.last_modified
-        return claim.since
+        return lock.since
 
 
 class PointInTimeStore(View):
-    """The bank as it was at a time, by the clock of the store."""
+    """Shows the bank as it was at a given time, by the clock of the store."""
 
     def __init__(self, store: VersionedStore, at: datetime, now: datetime) -> None:
         """Raises InvalidSpec for a time in the future."""
@@ -227,7 +227,7 @@ class PointInTimeStore(View):
             if each.last_modified <= self.at:
                 if not each.is_marker:
                     return each
-                if layout.first(each.key) != layout.BANK:  # which a new bank at the same place writes again
+                if layout.first(each.key) != layout.BANK:  # a new bank at this location writes it again
                     return None
                 break
             first = first if each.is_marker else each
@@ -239,25 +239,27 @@ class PointInTimeStore(View):
         return replace(first, last_modified=self.at) if is_shown else None
 
     def _opens_older_key(self, key: str) -> bool:
-        """A KEK that was added later must open the past too: those of that time may have been destroyed since."""
+        """Return True if `key` wraps a data key that existed at `at`. A KEK that was added later must open the view
+        too, because the KEKs of that time may have been destroyed."""
         if layout.parse_wrapped_key(key) is None:
             return False
         return any(each.last_modified <= self.at for each in self.inner.list_versions(folder_of(key)))
 
     def _existed(self, first: Version) -> bool:
-        """For an object whose versions all seem to be younger."""
+        """Return True if an object is known to have existed at `at`, although all its versions seem younger."""
         if (key := layout.first(first.key)) == layout.BANK:
             return (created := self.originals.created_at(first)) is not None and created <= self.at
         if wrapped := layout.parse_wrapped_key(key):
             return made_seconds(wrapped[0]) <= (self.at + SKEW).timestamp()
-        if lender := layout.parse_chunk_session(key):
-            # Its seal may be gone for long.
-            return begun_at(lender[1]) <= self.at or self._was_sealed(SessionRef(*lender))
-        described = layout.parse_backup_object(key)
-        backup = described.backup if described else layout.parse_seal(key)
+        if session := layout.parse_chunk_session(key):
+            # The commit record of a reused chunk's session may have been deleted long ago.
+            return begun_at(session[1]) <= self.at or self._was_sealed(SessionRef(*session))
+        metadata_key = layout.parse_backup_object(key)
+        backup = metadata_key.backup if metadata_key else layout.parse_seal(key)
         return backup is not None and self._was_sealed(backup.session)
 
     def _look_for_seal(self, session: SessionRef) -> bool:
+        """Return True if a commit record of the session was written by `at`, judging by its time or declared lock."""
         if begun_at(session.backup_id) > self.at + SKEW:
             return False
         listed = (
@@ -266,7 +268,7 @@ class PointInTimeStore(View):
         for first in filter(None, (oldest(versions) for _, versions in islice(listed, 4))):
             if first.last_modified <= self.at:
                 return True
-            seal = self.originals.seal_of(first)
-            if seal and seal.lock and seal.lock.since <= self.at:
+            commit = self.originals.seal_of(first)
+            if commit and commit.lock and commit.lock.since <= self.at:
                 return True
         return False

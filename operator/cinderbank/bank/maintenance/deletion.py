@@ -1,15 +1,15 @@
-"""Deletes backups, and sessions that never became one.
+"""Deletes backups, and sessions that never became one (rules D1 to D4 in docs/bank-format.md).
 
-    PUT the tombstone       from now on it is not a backup, and not a base of a new one
-    DELETE seal, intent     so that it is not a backup even when the tombstone is lost
-    PUT the roll            lists the remaining backups, which may need its chunks (bank.metadata.inventory)
-    DELETE chunks           those that no other backup needs, if that is little work
+    PUT the tombstone              from now on it is not a backup, and not a base of a new one
+    DELETE commit record, intent   so that it is not a backup even when the tombstone is lost
+    PUT the deletion record        lists the remaining backups, which may need its chunks (bank.metadata.inventory)
+    DELETE chunks                  those that no other backup needs, if that is little work
 
-A collection (bank.maintenance.gc) deletes the rest: what is much work, what is pinned, and what cannot be decided now. A full
-store accepts no tombstone: there the seal is deleted first, which ends the backup as well.
+Garbage collection deletes the rest: what is much work, what is pinned, and what cannot be decided now. A full store
+accepts no tombstone: there the commit record is deleted first, which ends the backup as well.
 
-Deletions and collections complete a plan before they delete anything: it is what a dry run shows, and what the share of
-deleted chunks is computed from. It holds 8 bytes for each chunk to delete, at most PLANNED_CHUNKS of them; the next run
+Deletion and garbage collection complete a plan before they delete anything. A dry run shows the plan, and the share of
+deleted chunks is computed from it. It holds 8 bytes for each chunk to delete, up to `MAX_PLANNED_CHUNKS`; the next run
 deletes the others.
 """
 
@@ -66,11 +66,11 @@ class Deletable:
     objects: int = 0
     bytes: int = 0
     chunks: array[int] = field(default_factory=lambda: array("Q"))
-    """attempt << 32 | index."""
+    """Each chunk as `attempt << 32 | index`."""
     others: list[str] = field(default_factory=list)
     """Keys of index parts, of stamps and of the journal."""
     postponed: bool = False
-    """True when there are more, for the next run."""
+    """True if the plan was full, so that more chunks remain for the next run."""
 
     def keys(self) -> Iterator[str]:
         for packed in self.chunks:
@@ -82,13 +82,12 @@ class Deletable:
 class Plan:
     deletable: dict[SessionRef, Deletable] = field(default_factory=dict)
     borrowed: set[SessionRef] = field(default_factory=set)
-    """Sessions in `deletable` of which other backups still need chunks."""
+    """The sessions with chunks that live backups still need."""
     chunks_seen: int = 0
     chunks_to_delete: int = 0
 
     @property
     def share_percent(self) -> float:
-        """The share of the listed chunks that is to be deleted."""
         return 100.0 * self.chunks_to_delete / self.chunks_seen if self.chunks_seen else 0.0
 
 
@@ -96,7 +95,7 @@ class Plan:
 class Planner:
     """Lists the objects of sessions, compares them with what live backups name, and plans what to delete.
 
-    With `counts_all` it continues to count after `most_chunks`, so that the share covers all chunks.
+    With `counts_all` it continues to count when the plan is full, so that the share covers all chunks.
     """
 
     _store: ObjectStore
@@ -107,17 +106,17 @@ class Planner:
     counts_all: bool = True
     plan: Plan = field(default_factory=Plan, init=False)
     _lock: threading.Lock = field(default_factory=threading.Lock, init=False)
-    """Guards `plan`: the sessions of a volume are listed side by side."""
+    """Guards `plan`: the sessions of a volume are listed in parallel."""
 
     def add(self, volume: Volume, sessions: Iterable[BackupId], needs: ChunkReferences) -> None:
         """Add one volume to the plan. Memory: one window of chunk numbers, and a page of each listing. When an
         index part of a live backup cannot be read, it sets `needs.kept` and plans to delete nothing of this volume."""
         keys = [SealKey(volume[0], each, volume[1]) for each in sorted(sessions)]
         before, freeable = self.plan.chunks_to_delete, needs.freeable
-        may_go = for_each(partial(self._survey, needs, freeable), keys, LISTINGS_AT_ONCE)
+        is_candidate = for_each(partial(self._survey, needs, freeable), keys, LISTINGS_AT_ONCE)
         try:
-            if any(may_go):
-                self._compare(list(compress(keys, may_go)), needs)
+            if any(is_candidate):
+                self._compare(list(compress(keys, is_candidate)), needs)
         except DataCorrupt as error:
             needs.kept = error.message
             self.plan.chunks_to_delete = before
@@ -125,8 +124,8 @@ class Planner:
                 self.plan.deletable.pop(key.session, None)
 
     def _survey(self, needs: ChunkReferences, freeable: set[BackupId], key: SealKey) -> bool:
-        """Plan what needs no index. Returns True when chunks of this session may be deleted; those of the others are
-        counted, because the share includes them."""
+        """Plan the deletions for which no index must be read. Return True if the session may have chunks to delete.
+        Otherwise only count its chunks, because `share_percent` includes them."""
         if key.backup_id in freeable:
             self._plan_others(key, needs)
             if key.backup_id in needs.over or key.backup_id in needs.ended:
@@ -143,18 +142,19 @@ class Planner:
             self.plan.chunks_seen += attempts.total()
         return False
 
-    def _compare(self, goes: list[SealKey], needs: ChunkReferences) -> None:
+    def _compare(self, keys: list[SealKey], needs: ChunkReferences) -> None:
+        """Plan to delete those chunks of these sessions that no index of a live backup names."""
         # Only a backup whose manifest names one of these sessions can need its chunks.
-        sessions = {key.session for key in goes}
+        sessions = {key.session for key in keys}
         backups = [each for each in needs.live.values() if not sessions.isdisjoint(each.sessions)]
-        places = max((backup.geometry.object_count for backup in backups), default=0)
-        for start in range(0, max(places, 1), WINDOW_PLACES):
-            window = range(start, min(start + WINDOW_PLACES, places))
+        count = max((backup.geometry.object_count for backup in backups), default=0)
+        for start in range(0, max(count, 1), WINDOW_PLACES):
+            window = range(start, min(start + WINDOW_PLACES, count))
             live = mark(self._store, self._keys, backups, window)
-            for_each(partial(self._plan_chunks, needs, live, last=window.stop >= places), goes, LISTINGS_AT_ONCE)
+            for_each(partial(self._plan_chunks, needs, live, last=window.stop >= count), keys, LISTINGS_AT_ONCE)
 
     def _plan_chunks(self, needs: ChunkReferences, live: LiveChunks, key: SealKey, *, last: bool) -> None:
-        """Plan the chunks of one window; with `last` also all chunks after it."""
+        """Plan to delete a session's unneeded chunks in one window; with `last`, also all chunks after the window."""
         listed = state.session_chunks(self._store, key.session, live.window.start, None if last else live.window.stop)
         for attempt, of_attempt in groupby(listed, key=lambda each: each[0]):
             rows = ((number, row.size_bytes) for _, number, row in of_attempt)
@@ -172,24 +172,25 @@ class Planner:
     def _judge(
         self, key: SealKey, needs: ChunkReferences, attempt: int, live: LiveChunks, page: list[tuple[int, int]]
     ) -> None:
-        places = np.array([place for place, _ in page], np.uint32)
+        """Add the chunks of `page` (number and size) that are not live to the plan. The caller holds the lock."""
+        numbers = np.array([number for number, _ in page], np.uint32)
         self.plan.chunks_seen += len(page)
-        dead = ~live.holds(key.session, attempt, places)
+        dead = ~live.holds(key.session, attempt, numbers)
         if not dead.all():
             self.plan.borrowed.add(key.session)
-        for (place, size), goes in zip(page, dead.tolist(), strict=True):
-            if not goes:
+        for (number, size), is_dead in zip(page, dead.tolist(), strict=True):
+            if not is_dead:
                 continue
             deletable = self._deletable(key, needs, size)
             if self.is_full:
                 deletable.postponed = True
             else:
-                deletable.chunks.append(attempt << 32 | place)
+                deletable.chunks.append(attempt << 32 | number)
             self.plan.chunks_to_delete += 1
 
     def _plan_others(self, key: SealKey, needs: ChunkReferences) -> None:
-        """Plan the journal, index parts that the manifest does not name, and the stamps of a session that never became a
-        backup. Index and stamps of a deleted backup are deleted with its manifest, at the very end."""
+        """Plan to delete the journal, index parts that the manifest does not name, and the stamps of a session that
+        never became a backup. Index and stamps of a deleted backup are deleted last, with its manifest."""
         others: list[tuple[str, int]] = []
         if key.backup_id not in needs.over:
             backup = needs.live.get(key.backup_id)
@@ -209,12 +210,12 @@ class Planner:
                 self._deletable(key, needs, size_bytes).others.append(name)
 
     def _deletable(self, key: SealKey, needs: ChunkReferences, size_bytes: int) -> Deletable:
-        """Return the entry of this session in the plan, with one more object counted."""
+        """Count one more object to delete, and return the session's entry in the plan."""
         deletable = self.plan.deletable.get(key.session)
         if deletable is None:
-            why = Why.ABANDONED if key.backup_id in needs.ended else Why.SUPERSEDED
-            why = Why.DELETED if key.backup_id in needs.over else why
-            deletable = self.plan.deletable[key.session] = Deletable(key, why)
+            reason = Why.ABANDONED if key.backup_id in needs.ended else Why.SUPERSEDED
+            reason = Why.DELETED if key.backup_id in needs.over else reason
+            deletable = self.plan.deletable[key.session] = Deletable(key, reason)
         deletable.objects += 1
         deletable.bytes += size_bytes
         return deletable
@@ -222,14 +223,13 @@ class Planner:
 
 @dataclass(slots=True)
 class Sweeper:
-    """Deletes objects. Counts those that the store refuses to delete, and continues with the others. Thread-safe."""
+    """Deletes objects, continuing after refusals, which it counts (`example` is one refused key). Thread-safe."""
 
     store: ObjectStore
     deleted: int = 0
     refused: Counter[str] = field(default_factory=Counter)
     """The number of refusals by the store's error code, as for an object lock or a policy."""
     example: str = ""
-    """An example of a key that was refused."""
     _lock: threading.Lock = field(default_factory=threading.Lock, init=False, repr=False, compare=False)
 
     def delete(self, keys: Iterable[str]) -> bool:
@@ -240,11 +240,11 @@ class Sweeper:
     def delete_planned(self, planned: Iterable[Deletable]) -> set[SessionRef]:
         """Delete these objects in any order. Returns the sessions of which the store refused to delete one."""
 
-        def refused(work: tuple[SessionRef, list[str]]) -> SessionRef | None:
+        def delete_batch(work: tuple[SessionRef, list[str]]) -> SessionRef | None:
             return None if self._delete_batch(work[1]) else work[0]
 
         batches = ((each.key.session, batch) for each in planned for batch in batched(each.keys(), BATCH_KEYS))
-        return set(filter(None, for_each(refused, batches, DELETES_AT_ONCE)))
+        return set(filter(None, for_each(delete_batch, batches, DELETES_AT_ONCE)))
 
     def _delete_batch(self, batch: list[str]) -> bool:
         failures = self.store.delete_many(batch)
@@ -257,33 +257,33 @@ class Sweeper:
 
     def renew_tomb(self, key: SealKey) -> bool:
         """Write the tombstone again, so that its retention starts after the last data was deleted. Returns False when
-        the store refuses that (for the objects of another site, with S3 keys of ours only)."""
-        tomb = layout.tomb(*key.session)
+        the store refuses that (our credentials may not cover another site's objects)."""
+        tombstone = layout.tomb(*key.session)
         try:
-            self.store.put(tomb, Tombstone(key.volume_id, Cause.DELETED).dump())
+            self.store.put(tombstone, Tombstone(key.volume_id, Cause.DELETED).dump())
         except StoreFull:
             pass  # freeing space is more urgent; the tombstone keeps its age
         except Forbidden as error:
             with self._lock:
                 self.refused[error.reason] += 1
-                self.example = tomb
+                self.example = tombstone
             return False
         return True
 
     def delete_metadata(self, key: SealKey) -> bool:
-        """Delete seal, manifest, index and stamps of a deleted backup, after its own chunks. The tombstone is renewed
-        first. Returns False when the store refuses that, or one of the deletions."""
+        """Renew a deleted backup's tombstone, then delete its commit record, manifest, index and stamps. Call this
+        after deleting its chunks. Return False if the store refuses any of these requests."""
         rows = (
             row.key
-            for place in redundancy.both(layout.backup_prefix(*key))
-            for row in self.store.list_keys(place)
-            if layout.is_session_object(place, row.key)
+            for prefix in redundancy.both(layout.backup_prefix(*key))
+            for row in self.store.list_keys(prefix)
+            if layout.is_session_object(prefix, row.key)
         )
         return self.renew_tomb(key) and self.delete_seal(key) and self.delete(rows)
 
     def delete_seal(self, key: SealKey) -> bool:
-        """Delete the seal; returns False when the store refuses. A VOID seal is kept for ever: without it a suspended
-        writer could still write its own seal."""
+        """Delete the commit record; return False if the store refuses. A VOID commit record is kept forever, because a
+        suspended writer could otherwise still commit."""
         if not state.may_be_sealed(self.store, key):
             return True
         return self.delete(redundancy.both(layout.seal(*key)))
@@ -293,31 +293,31 @@ BATCHES_PER_CALL = 32
 MOST_BACKUPS = 512
 MOST_LOOKED_AT = 32
 MOST_INDEX_PARTS = 64
-"""256 MiB of index: this runs in the operator's own process."""
+"""Limits a deletion to reading 256 MiB of index, because it runs in the operator's own process."""
 
 
 def delete(store: ObjectStore, site: str, backup_id: BackupId, keys: Keyring | None = None) -> bool:
     """Delete a backup, and free its space if that is little work; see `ports.Bank.delete`. Raises StoreFull when the
-    store is full and other backups still need something of this one: call again when there is room."""
+    store is full and other backups still need something of this one: call again when there is free space."""
     volume_id = _volume_of(store, site, backup_id)
     if volume_id is None:
         return True
     key = SealKey(site, backup_id, volume_id)
-    is_full = is_noted = False
+    is_full = is_recorded = False
     try:
-        is_noted = _tomb(store, key)
+        is_recorded = _tomb(store, key)
     except StoreFull:
-        # No new pin can be written on a full store either, and without its seal it is neither a backup nor a base.
+        # A full store accepts no new pin either, and without a commit record this is neither a backup nor a base.
         is_full = True
     Sweeper(store).delete_seal(key)
-    # The intent of a sealed session has no use any more, and would protect its chunks.
+    # The intent of a committed session is no longer needed, and would protect its chunks.
     state.delete_intent(store, site, backup_id)
     if is_full:
         return _free_full(store, key, keys)
     try:
-        if not is_noted:
+        if not is_recorded:
             write_roll(store, site, volume_id, backup_id)
-        return _free(store, key, keys, is_roll_new=not is_noted)
+        return _free(store, key, keys, is_roll_new=not is_recorded)
     except StoreFull:
         return True
     except (Conflict, DataCorrupt, Unsupported, InvalidSpec) as error:
@@ -326,7 +326,7 @@ def delete(store: ObjectStore, site: str, backup_id: BackupId, keys: Keyring | N
 
 
 def _free_full(store: ObjectStore, key: SealKey, keys: Keyring | None) -> bool:
-    """Free space first, then write tombstone and roll when there is room."""
+    """Free space first, then write the tombstone and the deletion record. Return False if more remains to be freed."""
     finished = _free(store, key, keys)
     try:
         if not _tomb(store, key):
@@ -341,8 +341,8 @@ def _free_full(store: ObjectStore, key: SealKey, keys: Keyring | None) -> bool:
 def discard(store: ObjectStore, site: str, backup_id: BackupId, keys: Keyring | None = None) -> bool:
     """Delete a session that never became a backup; see `ports.Bank.discard`.
 
-    Deletes only what it lists before it looks at the tombstone: this stays as long as one of these objects exists, so
-    the session cannot be sealed meanwhile, however long this process is suspended.
+    Deletes only what it lists before it reads the tombstone. That stays as long as one of these objects exists, so
+    the session cannot be committed meanwhile, however long this process is suspended.
     """
     volume_id = _volume_of(store, site, backup_id)
     key = None if volume_id is None else SealKey(site, backup_id, volume_id)
@@ -350,18 +350,17 @@ def discard(store: ObjectStore, site: str, backup_id: BackupId, keys: Keyring | 
     prefixes += [] if key is None else redundancy.both(layout.backup_prefix(*key))
     rows = (row.key for each in prefixes for row in store.list_keys(each) if layout.is_session_object(each, row.key))
     batches = [list(islice(rows, BATCH_KEYS)) for _ in range(BATCHES_PER_CALL)]
-    tomb = _read_tomb(store, site, backup_id)
-    if tomb is None and key is not None and state.is_sealed_ok(store, key):
+    tombstone = _read_tomb(store, site, backup_id)
+    if tombstone is None and key is not None and state.is_sealed_ok(store, key):
         raise BrokenInvariant(f"backup {backup_id} is committed; it can be deleted, not discarded")
     if key is None and not batches[0]:
         return True
     name = layout.tomb(site, backup_id)
     try:
-        if tomb is None:
+        if tombstone is None:
             store.put(name, Tombstone(volume_id, Cause.DELETING).dump())
-        # This may be a backup that was deleted before: then seal and manifest are missing, but other backups may have
-        # borrowed its chunks.
-        was_deleted = tomb is not None and tomb.cause is not Cause.DISCARDED
+        # A backup that was deleted before has no commit record or manifest, but others may have reused its chunks.
+        was_deleted = tombstone is not None and tombstone.cause is not Cause.DISCARDED
         if key is not None and (was_deleted or _may_have_lent(store, key)):
             return delete(store, site, backup_id, keys)
         store.put(name, Tombstone(volume_id, Cause.DISCARDED).dump())
@@ -377,13 +376,13 @@ def discard(store: ObjectStore, site: str, backup_id: BackupId, keys: Keyring | 
 
 def _volume_of(store: ObjectStore, site: str, backup_id: BackupId) -> VolumeId | None:
     """Return the volume of a session, from any object that is left of it; None when nothing is."""
-    tomb = _read_tomb(store, site, backup_id)
-    if tomb is not None and tomb.volume_id is not None:
-        return tomb.volume_id
+    tombstone = _read_tomb(store, site, backup_id)
+    if tombstone is not None and tombstone.volume_id is not None:
+        return tombstone.volume_id
     with suppress(DataCorrupt):
-        sealed = state.read_seal(store, site, backup_id)
-        if sealed is not None:
-            return sealed.key.volume_id
+        commit = state.read_seal(store, site, backup_id)
+        if commit is not None:
+            return commit.key.volume_id
     with suppress(DataCorrupt):
         intent = state.read_intent(store, site, backup_id)
         if intent is not None and intent.volume_id is not None:
@@ -392,7 +391,7 @@ def _volume_of(store: ObjectStore, site: str, backup_id: BackupId) -> VolumeId |
 
 
 def _read_tomb(store: ObjectStore, site: str, backup_id: BackupId) -> Tombstone | None:
-    """Read a tombstone; one that cannot be read counts as that of a backup."""
+    """Read a tombstone. An unreadable one counts as that of a backup that is being deleted."""
     try:
         return state.read_tomb(store, site, backup_id)
     except DataCorrupt:
@@ -400,35 +399,33 @@ def _read_tomb(store: ObjectStore, site: str, backup_id: BackupId) -> Tombstone 
 
 
 def _may_have_lent(store: ObjectStore, key: SealKey) -> bool:
-    """Return True when other backups may have borrowed chunks of this session, which has a tombstone.
+    """Return True if other backups may have reused chunks of this session, which has a tombstone.
 
-    A writer reads the seal of its base first, and its tombstone afterwards. So with a tombstone and without a seal
-    nobody has borrowed, unless a deletion removed the seal: then a roll names the session as long as it has a chunk.
+    A writer reads the commit record of its base before the tombstone. So without a commit record nothing was reused,
+    unless a deletion removed it. In that case a deletion record names the session as long as it has a chunk.
     """
     return state.may_be_sealed(store, key) or state.has_manifest(store, key) or _is_over(store, key)
 
 
 def _is_over(store: ObjectStore, key: SealKey) -> bool:
-    """Return True when a roll names this backup as deleted."""
-    of_volume = read_rolls(store, key.site, key.volume_id)
-    return any(key.backup_id in roll.over for _, roll in of_volume)
+    records = read_rolls(store, key.site, key.volume_id)
+    return any(key.backup_id in record.over for _, record in records)
 
 
 def _tomb(store: ObjectStore, key: SealKey) -> bool:
-    """Write the tombstone unless one with volume and cause exists. Returns True when the roll of this deletion was
-    written already."""
-    tomb = _read_tomb(store, *key.session)
-    if tomb is None or tomb.volume_id is None or tomb.cause is None:
+    """Write the tombstone unless one with volume and cause exists. Return True if the deletion record exists too."""
+    tombstone = _read_tomb(store, *key.session)
+    if tombstone is None or tombstone.volume_id is None or tombstone.cause is None:
         store.put(layout.tomb(*key.session), Tombstone(key.volume_id, Cause.DELETING).dump())
         return False
-    # A lost roll is written again.
-    of_volume = read_rolls(store, key.site, key.volume_id)
-    return tomb.cause is Cause.DELETED and any(key.backup_id in roll.deleted for _, roll in of_volume)
+    # If the deletion record was lost, the caller must write it again.
+    records = read_rolls(store, key.site, key.volume_id)
+    return tombstone.cause is Cause.DELETED and any(key.backup_id in record.deleted for _, record in records)
 
 
 def _lends_far(store: ObjectStore, key: SealKey, known: Inventory, keys: Keyring | None) -> bool:
-    """Return True when a backup borrows from this one although more than MOST_INDEX_PARTS lie between them. Each backup
-    borrows through the one before it, so these do too: one manifest shows what reading all of them would."""
+    """Return True if a backup more than `MAX_PARTS_TO_READ` index parts later reuses chunks of this one. Each backup
+    reuses chunks through its predecessor, so all in between do too, and reading one manifest is enough."""
     later = sorted(each for each in known.parts if each > key and each.session not in known.tombs)
     for other, parts in zip(later, accumulate(len(known.parts[each]) for each in later), strict=True):
         if parts > MOST_INDEX_PARTS:
@@ -439,29 +436,29 @@ def _lends_far(store: ObjectStore, key: SealKey, known: Inventory, keys: Keyring
     return False
 
 
-def _free(store: ObjectStore, key: SealKey, keys: Keyring | None, *, is_roll_new: bool = False) -> bool:
-    """Delete the chunks that no other backup needs. Returns True when this call cannot delete more: what the store
-    refuses to delete (an object lock) is retried by maintenance, not by ticks."""
+def _free(store: ObjectStore, key: SealKey, keys: Keyring | None, *, is_record_new: bool = False) -> bool:
+    """Delete a deleted backup's unneeded chunks, then its metadata, if that is little work. Return False if another
+    call can delete more. What the store refuses to delete (Object Lock) is left to garbage collection."""
     volume: Volume = key.site, key.volume_id
     known = inventory.of_volume(store, volume)
-    had_tomb = key.session in known.tombs
+    had_tombstone = key.session in known.tombs
     known.tombs.setdefault(key.session, None)
     known.voided.discard(key)  # a full store has kept the old tombstone
     if key.backup_id in known.pinned(volume) or len(known.parts) > MOST_BACKUPS or _lends_far(store, key, known, keys):
         return True
-    judge = ReferenceScanner(store, known, keys, lambda moment: False, frozenset([key.backup_id]))
-    # An older roll does not know the backups that were brought back since.
-    stored = [] if is_roll_new else [each.backup_id for each in known.parts if each.session not in known.tombs]
-    needs = judge.needs(volume, [key.backup_id, *stored])
+    scanner = ReferenceScanner(store, known, keys, lambda moment: False, frozenset([key.backup_id]))
+    # An older deletion record does not list the backups that have been undeleted since.
+    stored = [] if is_record_new else [each.backup_id for each in known.parts if each.session not in known.tombs]
+    needs = scanner.needs(volume, [key.backup_id, *stored])
     if needs.kept:
         log.info("backup %s is deleted, but its space is not freed yet: %s", key.backup_id, needs.kept)
-    borrowers = [each for each in needs.live.values() if key.session in each.sessions]
-    if key.backup_id not in needs.over or sum(len(backup.parts) for backup in borrowers) > MOST_INDEX_PARTS:
+    dependents = [each for each in needs.live.values() if key.session in each.sessions]
+    if key.backup_id not in needs.over or sum(len(backup.parts) for backup in dependents) > MOST_INDEX_PARTS:
         return True
     planner = Planner(store, known, keys, BATCHES_PER_CALL * BATCH_KEYS, counts_all=False)
     planner.add(volume, [key.backup_id], needs)
-    # Without its tombstone (see `bank.maintenance.gc`) the session may have lent what was just listed.
-    if needs.kept or (had_tomb and not state.has_tomb(store, *key.session)):
+    # If the tombstone is gone (see `bank.maintenance.gc`), a new backup may have reused the chunks just listed.
+    if needs.kept or (had_tombstone and not state.has_tomb(store, *key.session)):
         return True
     deletable = planner.plan.deletable.get(key.session)
     sweeper = Sweeper(store)
@@ -469,12 +466,11 @@ def _free(store: ObjectStore, key: SealKey, keys: Keyring | None, *, is_roll_new
         if deletable is not None and deletable.postponed:
             return False
         others = (SealKey(key.site, each, key.volume_id) for each in needs.over - {key.backup_id})
-        # A pinned one may have a manifest and no chunks.
+        # Another deleted backup that is pinned may have a manifest and no chunks.
         if sweeper.delete_metadata(key) and not any(other in known.parts for other in others):
-            # The rolls are deleted when no chunk is left of any backup that they list as `over`; maintenance checks
-            # long rolls.
-            over = [layout.session_chunks_prefix(key.site, each) for each in sorted(needs.over | needs.undeleted)]
-            if known.rolls[volume] and len(over) <= MOST_LOOKED_AT and is_empty(store, *over):
+            # Delete the deletion records if no backup in their `over` has chunks. Garbage collection checks long lists.
+            prefixes = [layout.session_chunks_prefix(key.site, each) for each in sorted(needs.over | needs.undeleted)]
+            if known.rolls[volume] and len(prefixes) <= MOST_LOOKED_AT and is_empty(store, *prefixes):
                 redundancy.delete(store, known.rolls[volume])
     if sweeper.refused:
         log.warning(

@@ -1,20 +1,20 @@
 """Collects garbage: deletes what no backup needs any more, while backups, restores and deletions run.
 
-    restore lost copies of small objects               bank.maintenance.repair
+    restore lost copies of metadata                    bank.maintenance.repair
     end sessions without a heartbeat                   this module
     list the objects of the bank                       bank.metadata.inventory
-    decide per volume what may be deleted, and why     bank.maintenance.references, the one rule of all deletions
+    decide per volume what may be deleted, and why     bank.maintenance.references, which all deletions use
     compare it with what is stored, and delete         bank.maintenance.deletion
     delete manifests and index parts without chunks    bank.maintenance.deletion; the tombstones are kept for a while
 
-No object is deleted because another one is missing, so collections need no lock and no order between them:
-docs/adr/0015, docs/concurrency.md, tests/model. A collection may be killed or suspended between any two requests.
-Each step ends before the next one begins; within a step, different volumes and sessions are worked on side by side.
+No object is deleted because another one is missing, so garbage collectors need no lock and no order between them:
+docs/adr/0015, docs/concurrency.md, tests/model. A collector may be killed or suspended between any two requests. Each
+step ends before the next one begins; within a step, volumes and sessions are processed in parallel.
 
-To end a dead session, a VOID seal is written first, create-only: either the writer or the collection gets the seal, so
-a suspended collection cannot end a session that was sealed in the meantime. Then the intent is deleted. On a store that
-does not honour If-None-Match, writers' sessions are not ended, and their space is not freed. When a session is ended
-although its backup is running, only that backup fails (its seal is refused).
+To end a dead session, the collector writes a VOID commit record, create-only, and then deletes the intent. So a
+suspended collector cannot end a session that was committed in the meantime. On a store that ignores If-None-Match,
+writers' sessions are not ended, and their space is not freed. If a session is ended although its backup is running,
+only that backup fails (its commit is refused).
 """
 
 from __future__ import annotations
@@ -51,11 +51,10 @@ from cinderbank.facts import BackupId, JobFailed
 log = logging.getLogger(__name__)
 
 DELETION_TAKES = timedelta(minutes=10)
-"""A deletion that has not written its roll after this time counts as interrupted."""
+"""A deletion that has not written its deletion record after this time counts as interrupted."""
 
 JUDGED_AHEAD = 3
-"""The number of volumes whose manifests are read at the same time. One volume at a time is compared with its indexes,
-which is what takes memory."""
+"""The number of volumes whose manifests are read at once. Indexes take more memory, and are read volume by volume."""
 
 Progress = Callable[[str], None]
 """Called with a short text about the current step."""
@@ -63,16 +62,13 @@ Progress = Callable[[str], None]
 
 @dataclass(frozen=True, slots=True)
 class CollectRules:
-    """The limits of a collection."""
-
     dry_run: bool = False
     """Write and delete nothing; report what would be deleted, and why."""
     max_delete_percent: int = 50
-    """The maximum share of all chunks to delete; a collection that would delete more is refused."""
+    """A garbage collection that would delete more than this share of all chunks is refused."""
     dead_after: timedelta = DEAD_AFTER
     """A session without a heartbeat for this time is ended. Measured by the store's clock."""
     ended_kept: timedelta = ENDED_KEPT
-    """See ENDED_KEPT."""
     tombs_kept: timedelta = timedelta(days=30)
     """How long a tombstone is kept after the last data was deleted: longer than any request can be delayed."""
 
@@ -100,23 +96,25 @@ class KeptVolume:
 
 @dataclass(slots=True)
 class CollectReport:
+    """The result of one run. `broken_sessions` and `broken_readers` count the dead ones that it ended."""
+
     dry_run: bool
     refusal: JobFailed | None = None
-    """Why the collection deleted nothing."""
+    """Why the garbage collection deleted nothing."""
     kept: list[KeptVolume] = field(default_factory=list)
     """In the order of site and volume."""
     sessions: list[FreedSession] = field(default_factory=list)
     """In the order of site and backup id."""
     freed_objects: int = 0
-    """Requests to delete that the store accepted; in a dry run those that would be sent."""
+    """The number of deletions that the store accepted; in a dry run, the number planned."""
     freed_bytes: int = 0
     """The size of deleted chunks and journals, as listed; the store may free the space later."""
     broken_sessions: int = 0
     broken_readers: int = 0
     kept_dead_sessions: int = 0
-    """Dead sessions that were not ended because the store ignores If-None-Match, is full, or denies the right."""
+    """Dead sessions that were not ended because the store ignores If-None-Match, is full, or denies access."""
     mended_copies: int = 0
-    """The number of restored copies of small objects."""
+    """The number of repaired copies of metadata objects."""
     unsealed_backups: int = 0
     """Dead sessions that have a manifest: `cinderbank bank repair` can make them backups."""
     unknown_sessions: int = 0
@@ -139,37 +137,34 @@ def collect(
     rules: CollectRules | None = None,
     progress: Progress = lambda text: None,
 ) -> CollectReport:
-    """Delete what no backup needs; `site` is our own site. The bank MUST have been opened.
+    """Delete what no backup needs; `site` is our own site. The bank must have been opened.
 
     Idempotent, and may be killed at any moment. Memory: some KiB for each backup, 8 bytes for each chunk to delete (32
     MiB at most), and the chunk bitmaps of one volume (`bank.maintenance.references`). A volume that cannot be checked is skipped and
     reported in `kept`; what affects the whole bank is reported as `refusal`. Raises what the store raises (Unavailable,
     Forbidden, AuthRefused).
     """
-    collection = GarbageCollector(store, site, keys, rules or CollectRules(), progress)
+    collector = GarbageCollector(store, site, keys, rules or CollectRules(), progress)
     try:
-        collection.collect()
+        collector.collect()
     except (Unsupported, InvalidSpec) as error:
         unknown = error.reason == Unsupported.default_reason
-        collection.report.refusal = JobFailed(
+        collector.report.refusal = JobFailed(
             "BankFormatUnknown" if unknown else error.reason,
             f"nothing was deleted, because it is not known which objects are needed: {error.message}",
             retryable=False,
         )
-    return collection.report
+    return collector.report
 
 
 @dataclass(eq=False, repr=False)
 class GarbageCollector:
-    """Runs one collection and fills `report`."""
-
     _store: ObjectStore
     _site: str
     _keys: Keyring | None
     _rules: CollectRules
     _progress: Progress
-    # Both come from the store, except in a dry run, which writes nothing, not even to ask for the time: a wrong local
-    # clock then makes the report inexact.
+    # Both come from the store, except in a dry run, which writes no probe: a wrong local clock then skews the report.
     _now: datetime = field(default_factory=lambda: datetime.now(UTC))
     _conditional_put: bool = True
 
@@ -177,8 +172,7 @@ class GarbageCollector:
         self.report = CollectReport(self._rules.dry_run)
 
     def collect(self) -> None:
-        """Run the collection. Raises Unsupported for an object of a newer version, InvalidSpec for one that needs
-        another key."""
+        """Run all steps and fill `report`. Raises Unsupported for a newer format, and InvalidSpec for a missing key."""
         rules, report = self._rules, self.report
         if not rules.dry_run:
             self._ask_clock()
@@ -191,7 +185,7 @@ class GarbageCollector:
         if rules.dry_run:
             for session in ended:
                 known.intents.pop(session, None)
-        judge = ReferenceScanner(
+        scanner = ReferenceScanner(
             self._store,
             known,
             self._keys,
@@ -199,23 +193,24 @@ class GarbageCollector:
             finishes=not rules.dry_run,
         )
         planner = Planner(self._store, known, self._keys)
-        judged: dict[Volume, ChunkReferences] = {}
+        scanned: dict[Volume, ChunkReferences] = {}
         volumes, unknown = inventory.by_volume(self._store, known)
         report.unknown_sessions = len(unknown)
         ordered = sorted(volumes.items())
-        with closing(run_parallel((partial(judge.needs, *each) for each in ordered), JUDGED_AHEAD)) as judging:
-            for (volume, sessions), found in zip(ordered, judging, strict=True):
+        with closing(run_parallel((partial(scanner.needs, *each) for each in ordered), JUDGED_AHEAD)) as scans:
+            for (volume, sessions), found in zip(ordered, scans, strict=True):
                 self._progress(f"comparing what the backups of volume {volume[1]} need with what is stored")
-                needs = judged[volume] = found.result()
+                needs = scanned[volume] = found.result()
                 planner.add(volume, sessions, needs)
                 self._tell_volume(volume, sessions, needs, known)
         self._tell_plan(planner.plan)
         if not self._is_too_much(planner.plan) and not rules.dry_run:
             self._require_young()
-            self._delete(known, planner.plan, judged, stale)
+            self._delete(known, planner.plan, scanned, stale)
             self._remove_tombs(known)
 
     def _tell_volume(self, volume: Volume, sessions: set[BackupId], needs: ChunkReferences, known: Inventory) -> None:
+        """Count a volume's live backups. If its chunks are kept, report why, or only log a temporary reason."""
         report = self.report
         report.live_backups += sum(backup.is_sealed for backup in needs.live.values())
         if needs.kept == ROLL_NOT_DUE:
@@ -232,8 +227,8 @@ class GarbageCollector:
         """Return True when a backup of this volume is being deleted, or was since the bank was listed. The listings
         then contradict each other, which looks like a loss. It decides only what is reported, not what is deleted."""
         site, volume_id = volume
-        rolls = known.rolls.get(volume, {})
-        members = sessions.union(*(roll.live for roll in rolls.values()))
+        records = known.rolls.get(volume, {})
+        members = sessions.union(*(record.live for record in records.values()))
         for backup_id, put_at in state.tombs(self._store, site):
             if backup_id not in members:
                 continue
@@ -241,57 +236,56 @@ class GarbageCollector:
                 return True
             if put_at is not None and not is_older(put_at, DELETION_TAKES, self._now):
                 with suppress(DataCorrupt):
-                    tomb = state.read_tomb(self._store, site, backup_id)
-                    if tomb is not None and tomb.cause is Cause.DELETING:
+                    tombstone = state.read_tomb(self._store, site, backup_id)
+                    if tombstone is not None and tombstone.cause is Cause.DELETING:
                         return True
-                # A deletion that has freed everything deletes its roll again.
+                # A deletion that has freed everything deletes its deletion record again.
                 if is_empty(self._store, layout.session_chunks_prefix(site, backup_id)):
                     return True
-        # Last: a deletion writes its roll before it marks its tombstone as Deleted.
-        return dict(inventory.read_rolls(self._store, site, volume_id)) != rolls
+        # This comes last, because a deletion writes its record before it marks its tombstone as Deleted.
+        return dict(inventory.read_rolls(self._store, site, volume_id)) != records
 
     def _ask_clock(self) -> None:
         try:
             self._now, self._conditional_put = ask_clock(self._store, self._site)
         except StoreFull:
-            # A full store needs a collection most. Without its clock nothing counts as old.
+            # A full store needs garbage collection most. Without its clock nothing counts as old.
             self._now, self._conditional_put = datetime.min.replace(tzinfo=UTC), False
 
     def _require_young(self) -> None:
-        """Raise Unavailable when the plan is weeks old: since then a deleted session may have lost its tombstone, been
-        opened again by a suspended writer, and lent chunks that are in the plan."""
+        """Raise Unavailable if the plan is weeks old. Since then a deleted session may have lost its tombstone and been
+        reopened by a suspended writer, and new backups may have reused chunks that the plan would delete."""
         began = self._now
         self._ask_clock()
         if is_older(began, self._rules.tombs_kept / 2, self._now):
             raise Unavailable("this garbage collection was suspended for weeks; run it again", reason="BankUnavailable")
 
     def _is_dead(self, moment: datetime | None) -> bool:
-        """Return True for a heartbeat that is too old."""
+        """Return True if a heartbeat, intent or probe written at `moment` is older than `dead_after`."""
         return is_older(moment, self._rules.dead_after, self._now)
 
     def _end_dead_sessions(self) -> tuple[set[SessionRef], list[str]]:
-        """End every session whose last heartbeat is too old. Returns the writers' sessions that have ended (or would,
-        in a dry run), and old heartbeats without a session."""
+        """End all dead sessions. Return the writers that were (or would be) ended, and the keys of stale heartbeats."""
         ended: set[SessionRef] = set()
         stale: list[str] = []
         for site in state.sites(self._store):
-            beats = dict(state.intents(self._store, site, "beats"))
+            heartbeats = dict(state.intents(self._store, site, "beats"))
             for session, row in state.intents(self._store, site):
-                last = beats.pop(session, row).last_modified
+                last = heartbeats.pop(session, row).last_modified
                 if not (self._is_dead(row.last_modified) and self._is_dead(last)):
                     continue
                 try:
                     if self._end_session(site, session):
                         ended.add(SessionRef(site, BackupId(session)))
                 except (Forbidden, StoreFull, DataCorrupt) as error:
-                    # Another site must end it, or somebody must grant a right: continue with the others.
+                    # Another site must end it, or somebody must grant a permission: continue with the others.
                     log.info("session %s of site %s is kept: %s", session, site, error.message)
                     self.report.kept_dead_sessions += 1
-            stale += [row.key for row in beats.values() if self._is_dead(row.last_modified)]
+            stale += [row.key for row in heartbeats.values() if self._is_dead(row.last_modified)]
         return ended, stale
 
     def _end_session(self, site: str, session: str) -> bool:
-        """End one session. Returns True when it was a writer's."""
+        """Delete the intent of a dead reader or writer if that is safe. Return True if a writer was voided."""
         is_ended = False
         if not layout.is_backup_id(session):
             self.report.broken_readers += 1
@@ -304,7 +298,7 @@ class GarbageCollector:
                 # A deleted backup has a tombstone: its writer was suspended, and then wrote intent and manifest again.
                 if not state.is_sealed_ok(self._store, key) and not state.has_tomb(self._store, *key.session):
                     is_ended = self._end_writer(key)
-                    # Without its intent the session could be opened again, unless it was sealed in the meantime.
+                    # Without its intent the session could be opened again, unless it was committed in the meantime.
                     if not is_ended and not state.is_sealed_ok(self._store, key):
                         return False
         if not self._rules.dry_run:
@@ -313,8 +307,7 @@ class GarbageCollector:
         return is_ended
 
     def _end_writer(self, key: SealKey) -> bool:
-        """Write the VOID seal. Returns True when the session has ended; False when it was sealed first, or must be
-        kept."""
+        """Write a VOID commit record. Return False if the session was committed first, or must be kept."""
         if self._store.head(layout.manifest(*key)) is not None:
             self.report.unsealed_backups += 1
             return False
@@ -324,7 +317,7 @@ class GarbageCollector:
         if self._rules.dry_run:
             return True
         self._store.put(layout.seal(*key), VOID.dump(), if_absent=True)
-        # Whatever `put` returned: the VOID seal of another collection, or of our own first attempt, serves as well.
+        # Ignore the result of `put`: a VOID record from another collector, or from our first try, serves as well.
         found = state.read_seal(self._store, *key)
         return found is not None and not found.is_ok
 
@@ -339,19 +332,20 @@ class GarbageCollector:
             report.sessions.append(FreedSession(*session, deletable.why, deletable.objects, deletable.bytes))
 
     def _is_too_much(self, plan: Plan) -> bool:
-        most = self._rules.max_delete_percent
-        if plan.share_percent <= most:
+        max_percent = self._rules.max_delete_percent
+        if plan.share_percent <= max_percent:
             return False
         self.report.refusal = JobFailed(
             "DeleteShareExceeded",
             f"{plan.chunks_to_delete} of {plan.chunks_seen} chunks ({plan.share_percent:.1f} %) would be"
-            f" deleted, more than {most} %. If that is intended (most backups were deleted), raise"
+            f" deleted, more than {max_percent} %. If that is intended (most backups were deleted), raise"
             " spec.maintenance.maxDeletePercent, or run `cinderbank bank gc --run --max-delete-percent 100` once",
             retryable=False,
         )
         return True
 
-    def _delete(self, known: Inventory, plan: Plan, judged: dict[Volume, ChunkReferences], stale: list[str]) -> None:
+    def _delete(self, known: Inventory, plan: Plan, scanned: dict[Volume, ChunkReferences], stale: list[str]) -> None:
+        """Delete the planned objects, the `stale` heartbeats, and the metadata that is then obsolete."""
         self._progress(f"deleting {self.report.freed_objects} objects")
         sweeper = Sweeper(self._store)
         for session, deletable in plan.deletable.items():
@@ -362,19 +356,19 @@ class GarbageCollector:
                 session.site,
                 deletable.why,
             )
-        unclean = sweeper.delete_planned(plan.deletable.values())
-        unclean |= {session for session, deletable in plan.deletable.items() if deletable.postponed}
-        freed_bytes = sum(deletable.bytes for session, deletable in plan.deletable.items() if session not in unclean)
+        unfinished = sweeper.delete_planned(plan.deletable.values())
+        unfinished |= {session for session, deletable in plan.deletable.items() if deletable.postponed}
+        freed_bytes = sum(deletable.bytes for session, deletable in plan.deletable.items() if session not in unfinished)
         sweeper.delete(stale)
         sweeper.delete(self._stale_probes())
         sweeper.delete(bank_compat.take_over_proofs(self._store, known, self._now))
         sweeper.delete(bank_compat.second_copies(self._store, known))
-        freed = {volume: needs for volume, needs in judged.items() if not needs.kept}
-        unclean |= self._delete_metadata(known, plan, freed, unclean, sweeper)
-        stay = plan.borrowed | unclean
-        for_each(lambda volume: self._update_rolls(known, volume, freed[volume], stay), freed)
+        freed = {volume: needs for volume, needs in scanned.items() if not needs.kept}
+        unfinished |= self._delete_metadata(known, plan, freed, unfinished, sweeper)
+        kept = plan.borrowed | unfinished
+        for_each(lambda volume: self._update_rolls(known, volume, freed[volume], kept), freed)
         # Nothing at all is left of these volumes.
-        gone = sorted(known.rolls.keys() - judged.keys())
+        gone = sorted(known.rolls.keys() - scanned.keys())
         for_each(lambda volume: redundancy.delete(self._store, known.rolls[volume]), gone)
         report = self.report
         report.freed_objects, report.freed_bytes = sweeper.deleted, freed_bytes
@@ -386,38 +380,40 @@ class GarbageCollector:
         known: Inventory,
         plan: Plan,
         freed: dict[Volume, ChunkReferences],
-        unclean: set[SessionRef],
+        unfinished: set[SessionRef],
         sweeper: Sweeper,
     ) -> set[SessionRef]:
-        """Delete seal, manifest and index of deleted backups whose chunks were deleted and which nobody pins. Returns
-        the others: the roll that covers them is kept."""
+        """Delete commit record, manifest and index of each deleted backup whose unneeded chunks are gone. Return those
+        that are pinned or open, or whose deletion the store refused: their deletion records must be kept."""
 
-        def is_cleared(key: SealKey) -> bool:
+        def clear(key: SealKey) -> bool:
             if key.backup_id in known.pinned((key.site, key.volume_id)) or known.is_open(key.session):
                 return False
             return sweeper.delete_metadata(key) if key in known.parts or key in known.seals else sweeper.renew_tomb(key)
 
         over = (SealKey(site, each, volume) for (site, volume), needs in freed.items() for each in sorted(needs.over))
         keys = [
-            key for key in over if (key in known.parts or key.session in plan.deletable) and key.session not in unclean
+            key
+            for key in over
+            if (key in known.parts or key.session in plan.deletable) and key.session not in unfinished
         ]
-        return {key.session for key, cleared in zip(keys, for_each(is_cleared, keys), strict=True) if not cleared}
+        return {key.session for key, cleared in zip(keys, for_each(clear, keys), strict=True) if not cleared}
 
-    def _update_rolls(self, known: Inventory, volume: Volume, needs: ChunkReferences, stay: set[SessionRef]) -> None:
-        """Remove from the rolls the backups whose chunks are all deleted, and add to `live` those that were brought
-        back: earlier versions, and a bank that loses their seals, then keep them too. Deletes a roll that covers none
-        any more."""
-        for name, roll in known.rolls.get(volume, {}).items():
-            live = roll.live | needs.undeleted
-            left = {each for each in roll.over if SessionRef(volume[0], each) in stay}
-            updated = DeletionRecord(live, roll.over & (left | (live - needs.over)))
+    def _update_rolls(self, known: Inventory, volume: Volume, needs: ChunkReferences, kept: set[SessionRef]) -> None:
+        """Remove fully freed backups (those not in `kept`) from a volume's deletion records, and delete a record
+        whose `over` becomes empty. Add undeleted backups to `live`, so that they are also kept by earlier versions, and
+        if their commit records get lost."""
+        for name, record in known.rolls.get(volume, {}).items():
+            live = record.live | needs.undeleted
+            still_stored = {each for each in record.over if SessionRef(volume[0], each) in kept}
+            updated = DeletionRecord(live, record.over & (still_stored | (live - needs.over)))
             if not updated.over:
                 redundancy.delete(self._store, [name])
-            elif updated != roll and redundancy.is_there(self._store, name):  # else a newer one has replaced it
+            elif updated != record and redundancy.is_there(self._store, name):  # else a newer one has replaced it
                 try:
                     redundancy.put(self._store, name, updated.dump())
                 except (StoreFull, Forbidden):
-                    return  # a longer roll is harmless; the S3 keys of a site may be limited to its own objects
+                    return  # a longer record is harmless; a site's credentials may be limited to its own objects
 
     def _stale_probes(self) -> Iterator[str]:
         for site in state.sites(self._store):
@@ -427,14 +423,13 @@ class GarbageCollector:
                     yield row.key
 
     def _remove_tombs(self, known: Inventory) -> None:
-        """Delete old tombstones without data. A VOID seal of the same session is kept."""
-        # A roll that lists a backup as `live` needs its tombstone once it is deleted: without it that roll would never
-        # be used.
+        """Delete old tombstones of sessions without data. A VOID commit record of the same session is kept."""
+        # A deletion record that has a deleted backup in `live` could never be used without that backup's tombstone.
         waited_for = {
             SessionRef(site, backup_id)
-            for (site, _), of_volume in known.rolls.items()
-            for roll in of_volume.values()
-            for backup_id in roll.live
+            for (site, _), records in known.rolls.items()
+            for record in records.values()
+            for backup_id in record.live
         }
         old = {
             session
@@ -444,8 +439,7 @@ class GarbageCollector:
         }
         for key in known.seals:
             if key.session in old and state.is_sealed_ok(self._store, key):
-                # This seal arrived late, after all other objects were deleted: the tombstone is kept for another
-                # period.
+                # This commit record arrived after all other objects were deleted: keep the tombstone another period.
                 Sweeper(self._store).delete_metadata(key)
                 old.remove(key.session)
         sweeper = Sweeper(self._store)

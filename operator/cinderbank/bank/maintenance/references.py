@@ -1,23 +1,22 @@
-"""Decides which chunks of a volume may be deleted. Collections, deletions and repairs all use it.
+"""Decides which chunks of a volume may be deleted. Garbage collection, deletion and repair all use it.
 
-    A chunk is deleted only when existing objects prove that no backup needs it.
+A chunk is deleted only when existing objects prove that no backup needs it. For the chunks of deleted backups the proof
+is a deletion record (`bank.metadata.inventory`): all of its `live` sessions must be found, each with a manifest that
+lists what it needs, or still open with bases that do. These may also be deleted:
 
-For the chunks of deleted backups the proof is a roll (`bank.metadata.inventory`): all of its `live` sessions must be found, each
-with a manifest that lists what it needs, or still open with bases that do. Besides these may be deleted:
+    a backup's own chunks that its manifest does not name, after a month    their attempt was abandoned
+    all chunks of a session with an old VOID commit record and no manifest  it cannot become a backup any more
+    all chunks of a discarded session without commit record and manifest    it never was a backup
 
-    a backup's own chunks that its manifest does not name, a month after   an attempt that was given up
-    all chunks of a session with an old VOID seal and without a manifest   it cannot become a backup any more
-    all chunks of a discarded session without seal and manifest            it never was a backup
+When a backup is missing or cannot be read, all chunks that it might need are kept. These are in its own volume only. A
+backup that exists (`state.exists`) keeps what it needs despite any deletion record: it may have been undeleted.
 
-When a backup is missing or cannot be read, all chunks that it might need are kept. These are in its own volume only.
-A backup that exists (`state.exists`) keeps what it needs, whatever a roll says: its deletion may have been undone.
+Version 0.1.0 ("legacy") wrote no deletion records, so its deletions count as interrupted ones. Its tombstone next to a
+VOID commit record and a manifest is no deletion: that session counts as pinned (`BankInventory.voided`).
 
-Version 0.1.0 wrote no rolls. Its deletions count as interrupted ones, and get their rolls after the same time.
-Its tombstone beside a VOID seal and a manifest is no deletion: that session counts as pinned (`Inventory.voided`).
-
-A bitmap marks the chunks that live backups name. A chunk has the same number (its place in the volume) in every backup
-that uses it; packs and block hashes count as chunks. So all backups of a volume are processed together, one *window* of numbers after the other. Memory holds
-one window of one volume: a bit for each number and each attempt that is used there (128 KiB for 4 TiB of volume).
+A bitmap marks the chunks that live backups name. A chunk has the same number (its position in the volume) in every
+backup that uses it; packs and block hashes count as chunks. So all backups of a volume are processed together, one
+*window* of numbers at a time. Memory holds one window: a bit for each number and attempt (128 KiB for 4 TiB of volume).
 """
 
 from __future__ import annotations
@@ -53,12 +52,11 @@ log = logging.getLogger(__name__)
 WINDOW_PLACES = 1 << 20
 PARTS_AT_ONCE = 16
 PARTS_AT_ONCE_BYTES = 32 << 20
-"""The limits for the index parts that are read side by side."""
 
 
 @dataclass(frozen=True, slots=True)
 class LiveBackup:
-    """What is needed of the manifest of a live backup."""
+    """The fields of a live backup's manifest that are needed to find its chunks."""
 
     key: SealKey
     geometry: Geometry
@@ -66,7 +64,7 @@ class LiveBackup:
     sessions: tuple[SessionRef, ...]
     hash_key: str | None
     is_sealed: bool
-    """False while it is being written, and when its seal is lost or damaged."""
+    """False while it is being written, and when its commit record is lost or damaged."""
 
 
 def mark(store: ObjectStore, keys: Keyring | None, backups: Iterable[LiveBackup], window: range) -> LiveChunks:
@@ -95,17 +93,16 @@ def mark(store: ObjectStore, keys: Keyring | None, backups: Iterable[LiveBackup]
 def _mark_part(store: ObjectStore, keys: Keyring | None, live: LiveChunks, backup: LiveBackup, number: int) -> None:
     part = backup.parts[number]
     key = layout.index_part(*backup.key, part.attempt, number)
-    opened = keys_of_backup(keys, backup.hash_key)
-    body = read_part_body(store, key, backup.geometry.part_length(number), part, opened, backup.geometry.entry_bytes)
-    places, attempts = _entries(body, number * backup.geometry.part_entries, backup, key)
+    data_keys = keys_of_backup(keys, backup.hash_key)
+    body = read_part_body(store, key, backup.geometry.part_length(number), part, data_keys, backup.geometry.entry_bytes)
+    numbers, attempts = _entries(body, number * backup.geometry.part_entries, backup, key)
     for owner in np.unique(attempts):
         session = backup.sessions[int(owner) >> 16]
-        live.add(session, int(owner) & 0xFFFF, places[attempts == owner])
+        live.add(session, int(owner) & 0xFFFF, numbers[attempts == owner])
 
 
 def _entries(body: Buffer, first: int, backup: LiveBackup, key: str) -> tuple[Numbers, Numbers]:
-    """Return the numbers of the objects that a part names, and `session << 16 | attempt` of each. Raises DataCorrupt,
-    Unsupported."""
+    """Return number and `session << 16 | attempt` of each object that a part names. Raises DataCorrupt, Unsupported."""
     rows = columns(body, backup.geometry.entry_bytes)
     if not np.array_equal(rows["index"], np.arange(first, first + len(rows), dtype=np.uint32)):
         raise DataCorrupt(f"{key}: an entry is at the wrong position")
@@ -139,16 +136,16 @@ class LiveChunks:
 
     def holds(self, session: SessionRef, attempt: int, places: Numbers) -> npt.NDArray[np.bool_]:
         """Return for each number whether it is marked; outside of the window none is."""
-        answer = np.zeros(len(places), np.bool_)
+        is_marked = np.zeros(len(places), np.bool_)
         bits = self._bits.get((session, attempt))
         if bits is not None:
-            known = (places >= self.window.start) & (places < self.window.stop)
+            in_window = (places >= self.window.start) & (places < self.window.stop)
             inside = self._inside(places)
-            answer[known] = bits[inside >> 3] >> (inside & 7).astype(np.uint8) & 1
-        return answer
+            is_marked[in_window] = bits[inside >> 3] >> (inside & 7).astype(np.uint8) & 1
+        return is_marked
 
-    def _inside(self, places: Numbers) -> Numbers:
-        kept = places[(places >= self.window.start) & (places < self.window.stop)]
+    def _inside(self, numbers: Numbers) -> Numbers:
+        kept = numbers[(numbers >= self.window.start) & (numbers < self.window.stop)]
         return kept - np.uint32(self.window.start)
 
 
@@ -156,34 +153,32 @@ DEAD_AFTER = timedelta(hours=24)
 """A session without a heartbeat for this time is ended."""
 
 ENDED_KEPT = timedelta(days=30)
-"""The chunks of an ended session, and those of a backup that its manifest does not name, are kept for this time: a bank
-that is being copied may lack a seal, and `repair` may have sealed the manifest of another attempt."""
+"""How long the chunks of an ended session, and a backup's chunks that its manifest does not name, are kept. A bank that
+is being copied may lack a commit record, and `repair` may have committed the manifest of another attempt."""
 
 ROLL_NOT_DUE = (
     "cinderbank 0.1.0 has deleted backups of this volume. Their chunks are freed 30 days after its last"
     " deletion at this site, or by `cinderbank bank delete` for each of them"
 )
-"""The only reason to keep chunks that is no fault, and needs nobody."""
+"""The only reason for keeping chunks that is not a fault and requires no action."""
 
 
 @dataclass(slots=True)
 class ChunkReferences:
-    """Which chunks of one volume's backups are needed, and which may be deleted."""
-
     live: dict[BackupId, LiveBackup] = field(default_factory=dict)
     """Backups that are pinned or not deleted, and whose manifests can be read."""
     over: set[BackupId] = field(default_factory=set)
     """Deleted backups: their chunks may be deleted unless a live backup names them."""
     ended: set[BackupId] = field(default_factory=set)
-    """Sessions that a collection ended long ago, or that were discarded: all their chunks may be deleted."""
+    """Sessions that a garbage collection ended long ago, or that were discarded: all their chunks may be deleted."""
     committed: set[BackupId] = field(default_factory=set)
-    """Live backups whose seals are old: the chunks of their unused attempts may be deleted."""
+    """Live backups whose commit records are old: the chunks of their unused attempts may be deleted."""
     kept: str = ""
     """Why the chunks of deleted backups must be kept; empty when they may be deleted."""
     undeleted: set[BackupId] = field(default_factory=set)
-    """Backups that a roll calls over, but that exist: their objects were brought back, without the tombstone."""
+    """Backups that exist despite a deletion record: their objects were brought back without the tombstone."""
     unrolled: set[BackupId] = field(default_factory=set)
-    """Sessions that version 0.1.0 has deleted or discarded, and that no roll calls over."""
+    """Sessions that version 0.1.0 has deleted or discarded, and that no deletion record lists as deleted."""
 
     @property
     def freeable(self) -> set[BackupId]:
@@ -192,10 +187,9 @@ class ChunkReferences:
 
 @dataclass(eq=False, repr=False)
 class ReferenceScanner:
-    """Decides what the backups of a volume need. `is_old` returns True when a VOID seal, or a tombstone, of that time
-    is old enough to act on. `deleting` are backups that the caller is deleting, with or without a tombstone. With
-    `finishes` the missing roll of an interrupted deletion is written. Several volumes may be judged at the same
-    time."""
+    """Decides which chunks the backups of a volume need. Several volumes may be scanned at once. `_is_old` decides
+    whether a commit record or tombstone is old enough to act on. `_deleting` are backups that the caller is deleting,
+    with or without a tombstone. With `finishes`, the missing record of an interrupted deletion is written."""
 
     _store: ObjectStore
     _inventory: Inventory
@@ -210,77 +204,77 @@ class ReferenceScanner:
         """Classify the sessions of a volume. `sessions` are those that have stored objects. Raises Unsupported for an
         object of a newer version, InvalidSpec for one whose key is missing here."""
         site, volume_id = volume
-        known, stored, found = self._inventory, set(sessions), ChunkReferences()
-        rolls = list(known.rolls.get(volume, {}).values())
-        found.undeleted = self._existing(volume, {each for roll in rolls for each in roll.over})
-        of_volume = [DeletionRecord(roll.live | found.undeleted, roll.over) for roll in rolls]
-        noted = {each for roll in of_volume for each in roll.deleted}
+        known, stored, refs = self._inventory, set(sessions), ChunkReferences()
+        stored_records = list(known.rolls.get(volume, {}).values())
+        refs.undeleted = self._existing(volume, {each for record in stored_records for each in record.over})
+        records = [DeletionRecord(record.live | refs.undeleted, record.over) for record in stored_records]
+        recorded = {each for record in records for each in record.deleted}
         reasons: list[str] = []
         voided = {key.backup_id for key in known.voided if (key.site, key.volume_id) == volume}
-        unnoted = (stored - noted).union(*(roll.live for roll in rolls)) - self._deleting - voided
-        found.unrolled = {each for each in unnoted if self._is_of_first_release(SessionRef(site, each))}
-        waiting = stored & (noted | found.unrolled)
-        if found.unrolled and (first := self._first_roll(volume, found.unrolled, reasons)) is not None:
-            of_volume.append(first)
+        unrecorded = (stored - recorded).union(*(record.live for record in stored_records)) - self._deleting - voided
+        refs.unrolled = {each for each in unrecorded if self._is_of_first_release(SessionRef(site, each))}
+        waiting = stored & (recorded | refs.unrolled)
+        if refs.unrolled and (legacy := self._first_roll(volume, refs.unrolled, reasons)) is not None:
+            records.append(legacy)
         for session in sorted(stored - waiting - voided):
             key = SealKey(site, session, volume_id)
             if SessionRef(site, session) not in known.tombs and session not in self._deleting:
                 continue
             if self._never_lent(key):
-                found.ended.add(session)
+                refs.ended.add(session)
                 continue
             waiting.add(session)
-            roll = self._roll_of(key, reasons)
-            if roll is not None:
-                of_volume.append(roll)
+            record = self._roll_of(key, reasons)
+            if record is not None:
+                records.append(record)
         pinned = known.pinned(volume)
-        members = {each for roll in of_volume for each in roll.live}
+        members = {each for record in records for each in record.live}
         gone = {each for each in members if SessionRef(site, each) in known.tombs}
-        asked = stored | members | pinned
-        unread = self._read_all(volume, asked - ((waiting | found.ended | gone) - pinned), found)
-        for session in sorted(stored - waiting - found.ended):
-            self._sort(SealKey(site, session, volume_id), found)
-        pins = "; ".join(unread[each] for each in sorted(pinned & unread.keys())) or self._unread_pin()
-        if pins:
-            reasons.append(pins)
+        relevant = stored | members | pinned
+        errors = self._read_all(volume, relevant - ((waiting | refs.ended | gone) - pinned), refs)
+        for session in sorted(stored - waiting - refs.ended):
+            self._sort(SealKey(site, session, volume_id), refs)
+        pin_error = "; ".join(errors[each] for each in sorted(pinned & errors.keys())) or self._unread_pin()
+        if pin_error:
+            reasons.append(pin_error)
         else:
-            # A backup that was brought back may be on no roll at all.
-            unknown = self._existing(volume, asked - members - found.live.keys())
-            for roll in of_volume:
-                why = self._unaccounted(volume, roll.live | unknown, found, unread)
-                if why:
-                    reasons.append(why)
+            # An undeleted backup may be in no deletion record at all.
+            unknown = self._existing(volume, relevant - members - refs.live.keys())
+            for record in records:
+                reason = self._unaccounted(volume, record.live | unknown, refs, errors)
+                if reason:
+                    reasons.append(reason)
                 else:
-                    found.over |= roll.deleted - found.undeleted
-        if not waiting <= found.over:
-            reasons.sort(key=lambda why: why == ROLL_NOT_DUE)
-            found.kept = reasons[0] if reasons else _no_roll(volume, min(waiting - found.over))
-        return found
+                    refs.over |= record.deleted - refs.undeleted
+        if not waiting <= refs.over:
+            reasons.sort(key=lambda reason: reason == ROLL_NOT_DUE)
+            refs.kept = reasons[0] if reasons else _no_roll(volume, min(waiting - refs.over))
+        return refs
 
     def _existing(self, volume: Volume, sessions: set[BackupId]) -> set[BackupId]:
-        """Return those that are backups now. Sends no request for one whose tombstone was listed."""
+        """Return the sessions that are backups now. Sends no request for one whose tombstone was listed."""
         keys = (SealKey(volume[0], each, volume[1]) for each in sorted(sessions - self._deleting))
-        tombs = self._inventory.tombs
-        return {key.backup_id for key in keys if key.session not in tombs and state.exists(self._store, key)}
+        tombstones = self._inventory.tombs
+        return {key.backup_id for key in keys if key.session not in tombstones and state.exists(self._store, key)}
 
-    def _read_all(self, volume: Volume, sessions: Iterable[BackupId], found: ChunkReferences) -> dict[BackupId, str]:
-        """Fill `found.live` from the manifests. Returns why the others cannot be read."""
-        unread: dict[BackupId, str] = {}
+    def _read_all(self, volume: Volume, sessions: Iterable[BackupId], refs: ChunkReferences) -> dict[BackupId, str]:
+        """Fill `refs.live` from the manifests. Return the error message of each unreadable manifest."""
+        errors: dict[BackupId, str] = {}
         keys = [SealKey(volume[0], each, volume[1]) for each in sorted(sessions)]
         for key, read in zip(keys, for_each(self._read, keys), strict=True):
             if isinstance(read, str):
-                unread[key.backup_id] = read
+                errors[key.backup_id] = read
             elif read is not None:
-                found.live[key.backup_id] = read
-        return unread
+                refs.live[key.backup_id] = read
+        return errors
 
     def _read(self, key: SealKey) -> LiveBackup | str | None:
-        """Return what the manifest of a session says, or why it cannot be read; None when there is none."""
+        """Read a session's manifest. Return an error message if it is unreadable, and None if there is none."""
         digest = None
-        with suppress(DataCorrupt):  # the manifest lists what it needs, even without a valid seal
-            sealed = state.read_seal(self._store, *key)
-            if sealed is not None and sealed.is_ok:
-                digest = sealed.seal.manifest_digest
+        with suppress(DataCorrupt):  # the manifest lists what it needs, even without a valid commit record
+            commit = state.read_seal(self._store, *key)
+            if commit is not None and commit.is_ok:
+                digest = commit.seal.manifest_digest
         try:
             read = state.read_manifest(self._store, *key, self._keys, sealed_digest=digest)
         except DataCorrupt as error:
@@ -292,15 +286,15 @@ class ReferenceScanner:
             return error.message
         if read is None:
             return None
-        of = read[0]
-        return LiveBackup(key, of.geometry, of.parts, of.sessions, of.hash_key, is_sealed=digest is not None)
+        it = read[0]
+        return LiveBackup(key, it.geometry, it.parts, it.sessions, it.hash_key, is_sealed=digest is not None)
 
     def _never_lent(self, key: SealKey) -> bool:
         """Return True for a session with a tombstone that was discarded and never was a backup."""
-        tomb = self._tomb(key)
+        tombstone = self._tomb(key)
         return (
-            tomb is not None
-            and tomb.cause is Cause.DISCARDED
+            tombstone is not None
+            and tombstone.cause is Cause.DISCARDED
             and key.backup_id not in self._deleting
             and not state.has_manifest(self._store, key)
             and not state.may_be_sealed(self._store, key)
@@ -313,19 +307,19 @@ class ReferenceScanner:
         return None
 
     def _roll_of(self, key: SealKey, reasons: list[str]) -> DeletionRecord | None:
-        """Return the roll for an interrupted deletion that wrote none. None, with the reason in `reasons`, when that
-        deletion may still be running, or has written a roll that is missing here."""
+        """Return a deletion record for a deletion that has written none. Return None, and append to `reasons`, if
+        another process may still be running that deletion, or has written a record that is missing here."""
         volume = key.site, key.volume_id
         try:
             if key.backup_id in self._deleting:
                 return make_roll(self._store, *volume, {key.backup_id})[0]
-            tomb = self._tomb(key)
+            tombstone = self._tomb(key)
             put_at = self._inventory.tombs.get(key.session)
-            if tomb is None or tomb.cause in (None, Cause.DELETED):
+            if tombstone is None or tombstone.cause in (None, Cause.DELETED):
                 reasons.append(_no_roll(volume, key.backup_id))
                 return None
             # In a bank that is being copied, the other objects of the deletion may arrive later.
-            if tomb.cause is Cause.DELETING and not self._is_old(put_at):
+            if tombstone.cause is Cause.DELETING and not self._is_old(put_at):
                 reasons.append(
                     f"backup {key.backup_id} of site {key.site} is being deleted; if that was interrupted, complete it"
                     f" with `cinderbank bank delete {key.backup_id} --site {key.site} --yes`"
@@ -337,12 +331,12 @@ class ReferenceScanner:
             return None
 
     def _finish(self, volume: Volume, deleted: Set[BackupId]) -> DeletionRecord:
-        """Return one roll for these deletions, and write it with `finishes`. Raises Conflict."""
+        """Build one deletion record for these backups, and try to store it if `finishes` is set. Raises Conflict."""
         if self.finishes:
             try:
-                roll = write_roll(self._store, *volume, min(deleted), deleted)
-                self._inventory.rolls.setdefault(volume, {})[layout.roll(volume[0], min(deleted), volume[1])] = roll
-                return roll
+                record = write_roll(self._store, *volume, min(deleted), deleted)
+                self._inventory.rolls.setdefault(volume, {})[layout.roll(volume[0], min(deleted), volume[1])] = record
+                return record
             except (StoreFull, Forbidden) as error:
                 log.info("a deletion record could not be written: %s", error.message)
         return make_roll(self._store, *volume, deleted)[0]
@@ -351,8 +345,7 @@ class ReferenceScanner:
         return bank_compat.has_its_tomb(self._store, self._inventory, session)
 
     def _first_roll(self, volume: Volume, deleted: Set[BackupId], reasons: list[str]) -> DeletionRecord | None:
-        """Return the roll for deletions of version 0.1.0; None, with the reason in `reasons`, while it might lack
-        a backup."""
+        """Return a record for deletions by version 0.1.0. While it might omit a backup, append to `reasons` instead."""
         site = volume[0]
         is_young = not all(self._is_old(self._inventory.tombs[SessionRef(site, each)]) for each in deleted)
         if is_young or self._site_waits(site):
@@ -367,41 +360,40 @@ class ReferenceScanner:
         return None
 
     def _site_waits(self, site: str) -> bool:
-        """Return True when version 0.1.0 may still run at this site. It frees its own chunks, and would make a roll
-        wrong: it deletes members of `live`, and later their tombstones."""
+        """Return True if version 0.1.0 may still run at this site. It frees its own chunks, and would invalidate a
+        deletion record: it deletes members of `live`, and later their tombstones."""
         if site not in self._waiting_sites:
             young = (each for each, at in self._inventory.tombs.items() if each.site == site and not self._is_old(at))
             self._waiting_sites[site] = any(map(self._is_of_first_release, young))
         return self._waiting_sites[site]
 
     def _stray(self, volume: Volume) -> BackupId | None:
-        """Return a session that may be a backup of this volume, but would be on no roll that is made now: only its seal
-        or its chunks are left."""
+        """Return a session that may be a backup of this volume, but that a new deletion record would omit because only
+        its commit record or its chunks remain."""
         known = self._inventory
-        placed = {key.session for key in (*known.parts, *known.seals)} | known.tombs.keys() | known.intents.keys()
-        nameless = {each.backup_id for each in known.sessions - placed if each.site == volume[0]}
+        described = {key.session for key in (*known.parts, *known.seals)} | known.tombs.keys() | known.intents.keys()
+        unknown = {each.backup_id for each in known.sessions - described if each.site == volume[0]}
         bare = {key.backup_id for key in known.seals.keys() - known.parts.keys() if (key.site, key.volume_id) == volume}
-        return min(nameless | self._existing(volume, bare), default=None)
+        return min(unknown | self._existing(volume, bare), default=None)
 
-    def _sort(self, key: SealKey, found: ChunkReferences) -> None:
-        """Classify a session that was not deleted."""
+    def _sort(self, key: SealKey, refs: ChunkReferences) -> None:
+        """Add a session that was not deleted to `refs.committed` or `refs.ended` if its commit record is old."""
         known, session = self._inventory, key.backup_id
         if known.is_open(key.session) or key not in known.seals:
             return
-        if session in found.live:
-            if found.live[session].is_sealed and self._is_old(known.seals[key]):
-                found.committed.add(session)
+        if session in refs.live:
+            if refs.live[session].is_sealed and self._is_old(known.seals[key]):
+                refs.committed.add(session)
         elif self._is_old(known.seals[key]) and self._is_void(key):
-            found.ended.add(session)
+            refs.ended.add(session)
 
     def _is_void(self, key: SealKey) -> bool:
-        """Return True when a collection has ended this session and it has no manifest, not even a damaged one."""
+        """Return True if the session has a VOID commit record and no manifest, not even a damaged one."""
         is_void = state.seal_state(self._store, key) == SEAL_VOID
         return is_void and not state.has_manifest(self._store, key)
 
     def _unread_pin(self) -> str:
-        """Return why not all pins of readers are known; empty when they are. A reader may pin any backup of any
-        site."""
+        """Return a message if a reader's intent is unreadable, else "". A reader may pin any backup of any site."""
         for site, reader in sorted(self._inventory.intents):
             if self._inventory.intents[(site, reader)] is None and layout.is_uuid(reader):
                 return (
@@ -410,7 +402,7 @@ class ReferenceScanner:
         return ""
 
     def _unaccounted(
-        self, volume: Volume, live: Iterable[BackupId], found: ChunkReferences, unread: dict[BackupId, str]
+        self, volume: Volume, live: Iterable[BackupId], refs: ChunkReferences, errors: dict[BackupId, str]
     ) -> str:
         """Return why it is not known what all of these sessions need; empty when it is known."""
         for session in sorted(live):
@@ -418,16 +410,17 @@ class ReferenceScanner:
             if key.session in self._inventory.tombs and key not in self._inventory.voided:
                 if self._never_lent(key):
                     continue
-                # A later roll replaces this one.
-                return ROLL_NOT_DUE if session in found.unrolled else _no_roll(volume, session)
-            if session in found.live:
+                # A later deletion record replaces this one.
+                return ROLL_NOT_DUE if session in refs.unrolled else _no_roll(volume, session)
+            if session in refs.live:
                 continue
-            why = unread.get(session) or self._open_or_why_not(key, found)
-            if why:
-                return why
+            reason = errors.get(session) or self._open_or_why_not(key, refs)
+            if reason:
+                return reason
         return ""
 
-    def _open_or_why_not(self, key: SealKey, found: ChunkReferences) -> str:
+    def _open_or_why_not(self, key: SealKey, refs: ChunkReferences) -> str:
+        """Return why it is unknown which chunks a session without a manifest needs; empty if it is known."""
         site, session = key.site, key.backup_id
         if (site, session) in self._inventory.intents:
             intent = self._inventory.intents[(site, session)]
@@ -436,7 +429,7 @@ class ReferenceScanner:
                     f"the intent of session {session} of site {site} cannot be read. If its backup is no longer"
                     f" running, `cinderbank bank delete {session} --site {site} --yes` deletes the session"
                 )
-            lost = [base.backup_id for base in intent.bases if base.backup_id not in found.live]
+            lost = [base.backup_id for base in intent.bases if base.backup_id not in refs.live]
             return (
                 f"session {session} reuses chunks of backup {lost[0]}, which cannot be read. " + ways_out(site, lost[0])
                 if lost

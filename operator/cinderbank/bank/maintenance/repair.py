@@ -1,14 +1,12 @@
-"""Finds lost or damaged objects other than chunks, and repairs them from what is left.
+"""Finds lost or damaged objects other than chunks, and repairs them from what remains.
 
-    one copy of an object with two copies  restored from the other one
-    the seal of a complete backup          written again
-    the roll of a deleted backup           written again: the caller asserts that the bank is complete
-    a tombstone that cannot be read       written again
-    anything else that is unknown          reported, with the command that deletes it
+    one copy of an object with two copies     restored from the other one
+    the commit record of a complete backup    written again
+    the deletion record of a deleted backup   written again: the caller asserts that the bank is complete
+    a tombstone that cannot be read           written again
+    anything else that is unknown             reported, with the command that deletes it
 
-It deletes no backup and no chunk.
-
-Idempotent, and safe while backups, restores, deletions and collections run at any site.
+It deletes no backup and no chunk. Idempotent, and safe during backups, restores, deletions and garbage collection.
 """
 
 from __future__ import annotations
@@ -79,21 +77,21 @@ log = logging.getLogger(__name__)
 
 class Kind(StrEnum):
     COPY = "CopyLost"
-    """One of the two copies of a small object is lost or damaged; the other one is whole."""
+    """One of the two copies of a metadata object is lost or damaged; the other one is intact."""
     SEAL = "NotSealed"
-    """A backup is complete, but its seal is lost."""
+    """A backup is complete, but its commit record is lost."""
     ROLL = "RollLost"
-    """The roll of a deleted backup is lost, so it is not known who may need its chunks: none of them is deleted."""
+    """A deletion record is lost, so the deleted backup's chunks are kept: it is unknown who may need them."""
     MARK = "MarkDamaged"
     """An intent or a tombstone cannot be read."""
     MANIFEST = "ManifestLost"
     """Both copies of a backup's manifest are lost or damaged."""
     UNKNOWN = "NotKnown"
-    """A session has stored objects or a line in a roll, but nothing that says whether it is a backup."""
+    """A session has stored objects or is in a deletion record, but nothing shows whether it is a backup."""
     LOCK = "LockMissing"
-    """An object of a backup lacks the lock that the seal claims. Only a check finds that."""
+    """An object of a backup lacks the lock that the commit record declares. Only a check finds that."""
     UNCHECKED = "NotChecked"
-    """It can be checked only with a key that is missing here, or by a newer version."""
+    """The object can be checked only with a key that is missing here, or by a newer version."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,7 +100,7 @@ class Defect:
     key: str
     """The affected object, or its prefix."""
     problem: str
-    """The message, with the way out."""
+    """The message, including the remedy."""
     backup: SealKey | None = None
     """The affected backup, if its volume is known."""
     mendable: bool = True
@@ -119,7 +117,7 @@ Sizes = tuple[int | None, int | None]
 
 @dataclass(eq=False, repr=False)
 class CopiesCompared:
-    """Compares the two copies of every small object; with `mends` it restores one that is lost or damaged.
+    """Compares the two copies of every metadata object; with `mends` it restores one that is lost or damaged.
 
     Listings alone show a lost copy, and one of another size; with `reads_all` both copies are also read and compared.
     The backup may be deleted at the same time: so its tombstone is checked before and after, and a copy that was
@@ -132,9 +130,9 @@ class CopiesCompared:
     mends: bool = False
     reads_all: bool = False
     sealed: dict[SealKey, Sealed] = field(default_factory=dict, init=False)
-    """The valid seals that were read."""
+    """The valid commit records that were read."""
     described: set[SealKey] = field(default_factory=set, init=False)
-    """With `reads_all`: the backups of which a copy of the sealed manifest is whole."""
+    """With `reads_all`: the backups that have an intact copy of their committed manifest."""
     _read: tuple[SealKey, Manifest] | None = field(default=None, init=False)
     """The manifest that was read last: the objects of one backup are listed together."""
 
@@ -145,13 +143,12 @@ class CopiesCompared:
         return self._each(layout.BANK, self._of_bank)
 
     def of_bank(self) -> Iterator[Defect]:
-        """Compare bank.json and the objects below `keys/`. The wrapped keys of a removed key-encryption key are never
-        restored."""
+        """Compare bank.json and the objects below `keys/`. The wrapped keys of a removed KEK are never restored."""
         yield from self.of_header()
         yield from self._each(layout.KEYS, self._of_bank)
 
     def of_site(self, site: str) -> Iterator[Defect]:
-        """Compare seals, manifests, index parts, rolls and damage reports."""
+        """Compare commit records, manifests, index parts, deletion records and damage reports."""
         yield from self._each(layout.folder(site, "seals"), self._seal)
         yield from self._each(layout.backups_prefix(site), self._of_backup)
         yield from self._each(layout.rolls_prefix(site), self._roll)
@@ -162,19 +159,18 @@ class CopiesCompared:
         yield from self._each(layout.backup_prefix(*key), self._of_backup)
 
     def _each(self, prefix: str, compare: Callable[[str, Sizes], Iterator[Defect]]) -> Iterator[Defect]:
-        """Compare the copies of the objects below a prefix: many at once when all of them are read."""
+        """Compare the copies of the objects below a prefix; in parallel with `reads_all`."""
         if self.reads_all:
-            calls = (partial(lambda *each: list(compare(*each)), *odd) for odd in self._odd(prefix))
+            calls = (partial(lambda *each: list(compare(*each)), *args) for args in self._odd(prefix))
             with closing(run_parallel(calls)) as found:
-                for flaws in found:
-                    yield from flaws.result()
+                for defects in found:
+                    yield from defects.result()
         else:
             for name, sizes in self._odd(prefix):
                 yield from compare(name, sizes)
 
     def _odd(self, prefix: str) -> Iterator[tuple[str, Sizes]]:
-        """Yield the objects below a prefix whose copies must be compared, in order, with the sizes of both. Memory: a
-        page of each listing."""
+        """Yield the key and both sizes of each object whose copies must be compared. Holds a page of each listing."""
         for name, rows in groupby(both_copies(self._store, prefix, ""), key=lambda row: layout.first(row.key)):
             copies = list(rows)
             found = {row.key == name: row.size_bytes for row in copies}
@@ -188,7 +184,7 @@ class CopiesCompared:
         return pair is not None and redundancy.is_there(self._store, layout.retired_key(pair[1]))
 
     def _sealed(self, key: SealKey) -> Sealed | None:
-        """Return the seal of a backup; None when it has none, or one that cannot be read."""
+        """Return a backup's commit record, cached; None if it is missing, VOID or unreadable."""
         if key not in self.sealed:
             with suppress(DataCorrupt, Unsupported):
                 if (found := state.read_ok_seal(self._store, *key)) is not None:
@@ -196,7 +192,7 @@ class CopiesCompared:
         return self.sealed.get(key)
 
     def is_described(self, key: SealKey) -> bool:
-        """Return True when a copy of the manifest is the one that the seal names."""
+        """Return True when a copy of the manifest is the one that the commit record names."""
         name = layout.manifest(*key)
         parse = partial(_require_digest, name, self.sealed[key].seal.manifest_digest)
         try:
@@ -207,11 +203,11 @@ class CopiesCompared:
     def _of_bank(self, name: str, _: Sizes) -> Iterator[Defect]:
         if self._is_removed(name) or not (name == layout.BANK or name.startswith(layout.KEYS)):
             return
-        flaws = list(self._compare(name, MAX_CONTROL_BYTES, partial(Fields.parse, where=name)))
-        if flaws and self.mends and self._is_removed(name):
+        defects = list(self._compare(name, MAX_CONTROL_BYTES, partial(Fields.parse, where=name)))
+        if defects and self.mends and self._is_removed(name):
             redundancy.delete(self._store, [name])
         else:
-            yield from flaws
+            yield from defects
 
     def _roll(self, name: str, _: Sizes) -> Iterator[Defect]:
         if layout.parse_roll(name) is not None:
@@ -224,68 +220,68 @@ class CopiesCompared:
 
     def _of_backup(self, name: str, sizes: Sizes) -> Iterator[Defect]:
         found = layout.parse_backup_object(name)
-        sealed = None if found is None else self._sealed(found.backup)
-        if found is None or sealed is None:
-            return  # it is being written, was never sealed, or was deleted
+        commit = None if found is None else self._sealed(found.backup)
+        if found is None or commit is None:
+            return  # the backup is being written, was never committed, or was deleted
         if found.part is not None:
-            yield from self._part(name, sizes, sealed, *found.part)
+            yield from self._part(name, sizes, commit, *found.part)
             return
 
         def parse(body: bytes) -> None:
-            _require_digest(name, sealed.seal.manifest_digest, body)
-            self.described.add(sealed.key)
+            _require_digest(name, commit.seal.manifest_digest, body)
+            self.described.add(commit.key)
 
-        yield from self._compare(name, MAX_MANIFEST_BYTES, parse, sealed.key)
+        yield from self._compare(name, MAX_MANIFEST_BYTES, parse, commit.key)
 
     def _seal(self, name: str, sizes: Sizes) -> Iterator[Defect]:
         key = layout.parse_seal(name)
-        # A VOID seal has no second copy; no other seal is as short.
+        # A VOID commit record has no second copy; no other commit record is as short.
         if key is None or sizes == (VOID_BYTES, None):
             return
         if self.mends and sizes[1] is None and self._single.of_backup(key):
-            # One backup after the other: to a check, one with only some of its second copies has lost the others.
+            # Complete one backup at a time: if it has only some second copies, a check reports the others as lost.
             yield from self._each(layout.backup_prefix(*key), self._of_backup)
         digests: set[str] = set()
-        of_manifest: set[str] = set()
+        manifest_digests: set[str] = set()
 
         def parse(body: bytes) -> None:
-            seal = Seal.parse(body, name)
-            if seal.state != SEAL_OK:
+            record = Seal.parse(body, name)
+            if record.state != SEAL_OK:
                 raise DataCorrupt(f"{name}: is VOID, but its other copy is not")
-            if of_manifest and seal.manifest_digest not in of_manifest:
+            if manifest_digests and record.manifest_digest not in manifest_digests:
                 raise DataCorrupt(f"{name}: contains the commit record of another backup")
-            digests.add(seal.manifest_digest)
-            self.sealed[key] = Sealed(key, seal)
+            digests.add(record.manifest_digest)
+            self.sealed[key] = Sealed(key, record)
 
         yield from self._compare(name, MAX_CONTROL_BYTES, parse, key)
         if len(digests) > 1:
-            # A seal does not name its backup; its manifest does.
+            # A commit record does not name its backup; its manifest does.
             copies = self._copies(layout.manifest(*key), MAX_MANIFEST_BYTES)
-            of_manifest |= {object_digest(body) for body in copies if body is not None} or {""}
+            manifest_digests |= {object_digest(body) for body in copies if body is not None} or {""}
             yield from self._compare(name, MAX_CONTROL_BYTES, parse, key)
 
     def _copies(self, name: str, max_bytes: int) -> Iterator[bytes | None]:
         """Yield the bytes of both copies; None for one that is lost, or that the store does not return."""
-        for place in redundancy.both(name):
+        for copy_key in redundancy.both(name):
             body = None
             with suppress(DataCorrupt):
-                body = self._store.get(place, max_bytes)
+                body = self._store.get(copy_key, max_bytes)
             yield body
 
-    def _part(self, name: str, sizes: Sizes, sealed: Sealed, attempt: int, number: int) -> Iterator[Defect]:
+    def _part(self, name: str, sizes: Sizes, commit: Sealed, attempt: int, number: int) -> Iterator[Defect]:
         first, second = self._copies(name, MAX_PART_BYTES)
         if first == second:
             return  # if both are damaged, reading the index reports it
-        key = sealed.key
+        key = commit.key
         read = self._read
         try:
             if read is None or read[0] != key:
-                self._read = read = key, state.sealed_manifest(self._store, sealed, self._any_backup)
+                self._read = read = key, state.sealed_manifest(self._store, commit, self._any_backup)
             manifest = read[1]
-            opened = keys_of_backup(self._keys, manifest.hash_key)
+            data_keys = keys_of_backup(self._keys, manifest.hash_key)
         except redundancy.DAMAGE as error:
             if None in sizes and isinstance(error, InvalidSpec):
-                # Without its key the copy that is left cannot be judged. To write it twice overwrites nothing.
+                # Without its key the remaining copy cannot be verified, but duplicating it overwrites nothing.
                 yield from self._compare(name, MAX_PART_BYTES, bytes, key)
             elif not state.has_tomb(self._store, *key.session):
                 problem = (
@@ -295,12 +291,12 @@ class CopiesCompared:
                 yield Defect(Kind.UNCHECKED, name, problem, key, mendable=False)
             return
         if number >= len(manifest.parts) or manifest.parts[number].attempt != attempt:
-            return  # of an attempt that was given up
+            return  # the part belongs to an abandoned attempt
 
         def parse(body: bytes) -> None:
             try:
                 sizes, part = manifest.geometry, manifest.parts[number]
-                decode_part(body, name, sizes.part_length(number), part, opened, sizes.entry_bytes)
+                decode_part(body, name, sizes.part_length(number), part, data_keys, sizes.entry_bytes)
             except (Unsupported, InvalidSpec) as error:  # see redundancy.DAMAGE; the hash shows which copy is right
                 raise DataCorrupt(error.message) from error
 
@@ -308,44 +304,44 @@ class CopiesCompared:
 
     @cached_property
     def _any_backup(self) -> Keyring | None:
-        """Our keys, also for the backups from before the bank got a key: their copies are kept whole too."""
+        """Our keyring, also accepting backups from before the bank got a key: their copies are repaired too."""
         return self._keys and replace(self._keys, accepts_plain=True)
 
     def _compare(
         self, name: str, max_bytes: int, parse: Callable[[bytes], object], backup: SealKey | None = None
     ) -> Iterator[Defect]:
-        """Compare the copies of one object. When both are damaged, only a key is reported: those who read the other
-        objects report them, but nobody reads the wrapped keys of a KEK that is kept in a safe."""
+        """Yield a defect if a copy of the object is lost or damaged; with `mends`, repair it. Two damaged copies are
+        reported only for a wrapped key: readers report other objects, but nobody reads the keys of an offline KEK."""
         try:
-            whole, bad = redundancy.compare(self._store, name, max_bytes, parse)
+            intact, bad = redundancy.compare(self._store, name, max_bytes, parse)
         except Unsupported as error:
             if len(set(self._copies(name, max_bytes))) > 1:  # else a newer version wrote both
                 problem = f"the two copies of {name} differ, and one cannot be read here: {error.message}"
                 yield Defect(Kind.UNCHECKED, name, problem, backup, mendable=False)
             return
-        if whole is None and layout.parse_wrapped_key(name) and (damage := next(filter(None, bad.values()), None)):
+        if intact is None and layout.parse_wrapped_key(name) and (damage := next(filter(None, bad.values()), None)):
             problem = f"no copy of {name} can be read; restore one from a copy of the bank: {damage.message}"
             yield Defect(Kind.UNCHECKED, name, problem, mendable=False)
-        if whole is None or not bad:
+        if intact is None or not bad:
             return
-        ((place, damage),) = bad.items()
+        ((copy_key, damage),) = bad.items()
         if backup is not None and state.has_tomb(self._store, *backup.session):
             return
-        is_single = (place != name and damage is None) and (
-            self._single.of_object(whole) if backup is None else self._single.of_backup(backup)
+        is_single = (copy_key != name and damage is None) and (
+            self._single.of_object(intact) if backup is None else self._single.of_backup(backup)
         )
         if self.mends:
-            self._store.put(place, whole)
+            self._store.put(copy_key, intact)
             if backup is not None and state.has_tomb(self._store, *backup.session):
-                self._store.delete_many([place])
+                self._store.delete_many([copy_key])
                 return
         if is_single:
             problem = f"{name} has no second copy yet; maintenance or {REPAIR} writes it"
-            yield Defect(Kind.COPY, place, problem, backup, is_loss=False)
+            yield Defect(Kind.COPY, copy_key, problem, backup, is_loss=False)
             return
         how = "lost" if damage is None else "archived" if damage.reason == ARCHIVED_REASON else "damaged"
-        problem = f"{place} is {how}; its other copy is intact, and {REPAIR} restores it"
-        yield Defect(Kind.COPY, place, problem, backup)
+        problem = f"{copy_key} is {how}; its other copy is intact, and {REPAIR} restores it"
+        yield Defect(Kind.COPY, copy_key, problem, backup)
 
 
 def _require_digest(name: str, digest: str, body: bytes) -> bytes:
@@ -355,11 +351,11 @@ def _require_digest(name: str, digest: str, body: bytes) -> bytes:
 
 
 def _voided(key: SealKey) -> Defect:
-    """It is not sealed again: a collection of version 0.1.0 may be deleting it, whatever is written now."""
-    which = f"{key.backup_id} FILE --site {key.site}"
+    """Describe a session that version 0.1.0 voided. It is never recommitted, as that version may be deleting it."""
+    args = f"{key.backup_id} FILE --site {key.site}"
     problem = (
         f"{key.backup_id} of site {key.site} has a manifest, but cinderbank 0.1.0 found no commit record and ended it;"
-        f" it may be a backup whose commit record was lost. `cinderbank bank export {which} --salvage` writes what is"
+        f" it may be a backup whose commit record was lost. `cinderbank bank export {args} --salvage` writes what is"
         f" left of it. Its chunks are kept until `cinderbank bank delete {key.backup_id} --site {key.site} --yes`"
         " deletes it"
     )
@@ -369,15 +365,15 @@ def _voided(key: SealKey) -> Defect:
 def mend_copies(store: ObjectStore, keys: Keyring | None = None) -> int:
     """Restore every copy that is lost, is archived, or has another size than the other one. Returns their number.
 
-    Sends two LISTs for 1000 small objects, and some requests for each restored copy. Needs no key unless the size of an
-    index part differs. Copies that may not be written (of another site, on a full store) are skipped. Idempotent.
-    Raises outages.
+    Sends two LISTs for 1000 metadata objects, and some requests for each restored copy. Needs no key unless the size of
+    an index part differs. Copies that may not be written (of another site, on a full store) are skipped. Idempotent.
+    Outages of the store propagate.
     """
-    compared, count = CopiesCompared(store, keys, mends=True), 0
-    for found in (compared.of_bank(), *map(compared.of_site, state.sites(store))):
+    comparer, count = CopiesCompared(store, keys, mends=True), 0
+    for found in (comparer.of_bank(), *map(comparer.of_site, state.sites(store))):
         try:
-            for flaw in found:
-                count += flaw.mendable
+            for defect in found:
+                count += defect.mendable
         except (Forbidden, StoreFull) as error:
             log.info("lost copies are not restored: %s", error.message)
     return count
@@ -385,9 +381,8 @@ def mend_copies(store: ObjectStore, keys: Keyring | None = None) -> int:
 
 @dataclass(eq=False, repr=False)
 class Repair:
-    """Runs one repair. Without `mends` it writes nothing, and reports what it would repair. `now` is the time by the
-    store's clock. Memory: as for a collection, some hundred bytes for each backup, and the chunk bitmaps of one
-    volume."""
+    """Runs one repair. Without `mends` it only reports what it would repair. `_now` is the time by the store's clock.
+    Memory: some hundred bytes for each backup, and the chunk bitmaps of one volume."""
 
     _store: ObjectStore
     _keys: Keyring | None
@@ -395,42 +390,42 @@ class Repair:
     _: KW_ONLY
     mends: bool
     lock: Lock | None = None
-    """For the backups that it seals."""
+    """The Object Lock for the backups that the repair commits."""
     _known: Inventory = field(default_factory=Inventory, init=False)
     _tombs: dict[SessionRef, Tombstone] = field(default_factory=dict, init=False)
 
     def run(self) -> Iterator[Defect]:
-        """Yield each flaw, after it was repaired if that is possible. Raises what the store raises."""
+        """Yield each defect, after repairing it if possible and `mends` is set. Errors of the store propagate."""
         try:
             yield from self._run()
         except Unsupported as error:
             yield Defect(Kind.UNCHECKED, "", f"not everything could be checked: {error.message}", mendable=False)
 
     def _run(self) -> Iterator[Defect]:
-        compared = CopiesCompared(self._store, self._keys, mends=self.mends, reads_all=True)
-        yield from compared.of_bank()
+        comparer = CopiesCompared(self._store, self._keys, mends=self.mends, reads_all=True)
+        yield from comparer.of_bank()
         for site in state.sites(self._store):
-            yield from compared.of_site(site)
-        for key in sorted(compared.sealed.keys() - compared.described):
+            yield from comparer.of_site(site)
+        for key in sorted(comparer.sealed.keys() - comparer.described):
             # Read again, as the backup may have been completed after its objects were listed.
-            if not compared.is_described(key) and not state.has_tomb(self._store, *key.session):
+            if not comparer.is_described(key) and not state.has_tomb(self._store, *key.session):
                 yield self._undescribed(key)
-        yield from self._unexplained(compared.sealed.keys())
+        yield from self._unexplained(comparer.sealed.keys())
 
-    def _unexplained(self, sealed: Set[SealKey]) -> Iterator[Defect]:
-        """Find all flaws other than lost copies. The backups in `sealed` have valid seals."""
+    def _unexplained(self, committed: Set[SealKey]) -> Iterator[Defect]:
+        """Find all defects other than lost copies. The backups in `committed` have valid commit records."""
         self._known = known = inventory.of_bank(self._store)
         volumes, unknown = inventory.by_volume(self._store, known)
         yield from self._read_tombs(volumes)
-        judge = ReferenceScanner(self._store, known, self._keys, lambda at: is_older(at, ENDED_KEPT, self._now))
+        scanner = ReferenceScanner(self._store, known, self._keys, lambda at: is_older(at, ENDED_KEPT, self._now))
         alive = set(self._alive())
         for volume, sessions in sorted(volumes.items()):
-            silent = [
+            inactive = [
                 each
                 for each in sorted(sessions)
-                if (volume[0], each) not in alive and SealKey(volume[0], each, volume[1]) not in sealed
+                if (volume[0], each) not in alive and SealKey(volume[0], each, volume[1]) not in committed
             ]
-            yield from self._of_volume(volume, sessions, silent, judge)
+            yield from self._of_volume(volume, sessions, inactive, scanner)
         yield from map(_voided, sorted(known.voided))
         yield from self._vanished()
         yield from self._readers(alive)
@@ -439,10 +434,10 @@ class Repair:
                 yield self._unknown(*ref)
 
     def _vanished(self) -> Iterator[Defect]:
-        """Find backups of which only a line in a roll is left. Collections wait for them."""
+        """Find backups of which only an entry in a deletion record remains. Garbage collection waits for them."""
         known = self._known
-        for (site, volume_id), rolls in sorted(known.rolls.items()):
-            for session in sorted({each for roll in rolls.values() for each in roll.live}):
+        for (site, volume_id), records in sorted(known.rolls.items()):
+            for session in sorted({each for record in records.values() for each in record.live}):
                 key = SealKey(site, session, volume_id)
                 if key in known.seals or any(
                     key.session in each for each in (known.sessions, known.tombs, known.intents)
@@ -466,7 +461,7 @@ class Repair:
                         yield site, session
 
     def _read_tombs(self, volumes: Mapping[Volume, set[BackupId]]) -> Iterator[Defect]:
-        """Read the tombstones of backups that still have stored objects; the others are deleted by collections."""
+        """Load the tombstones of sessions that still have objects. Report damaged ones; with `mends`, rewrite them."""
         volume_of = {(site, each): volume_id for (site, volume_id), sessions in volumes.items() for each in sessions}
 
         def read(ref: SessionRef) -> Tombstone | DataCorrupt | None:
@@ -478,35 +473,36 @@ class Repair:
         refs = sorted(self._known.tombs.keys() & self._known.sessions)
         for ref, found in zip(refs, for_each(read, refs), strict=True):
             if isinstance(found, DataCorrupt):
-                # Treated as the tombstone of a backup: when its roll is missing, it is written again below.
-                tomb = self._tombs[ref] = Tombstone(volume_of.get(ref), Cause.DELETED)
+                # Treat it as a deleted backup: if its deletion record is missing, that is written again later.
+                tombstone = self._tombs[ref] = Tombstone(volume_of.get(ref), Cause.DELETED)
                 if self.mends:
-                    self._store.put(layout.tomb(*ref), tomb.dump())
+                    self._store.put(layout.tomb(*ref), tombstone.dump())
                 yield Defect(Kind.MARK, layout.tomb(*ref), f"{found.message}; {REPAIR} writes it again")
             elif found is not None:
                 self._tombs[ref] = found
 
     def _of_volume(
-        self, volume: Volume, sessions: set[BackupId], silent: list[BackupId], judge: ReferenceScanner
+        self, volume: Volume, sessions: set[BackupId], inactive: list[BackupId], scanner: ReferenceScanner
     ) -> Iterator[Defect]:
+        """Check a volume's deletion records, and its `inactive` sessions: uncommitted, with no recent heartbeat."""
         site, volume_id = volume
         needs: ChunkReferences | None = None
-        # First: backups without a seal are judged by the rolls.
-        yield from self._roll(volume, sessions - self._over(volume), silent)
-        over = self._over(volume)
-        for session in silent:
+        # This comes first, because uncommitted backups are checked against the deletion records.
+        yield from self._roll(volume, sessions - self._over(volume), inactive)
+        deleted = self._over(volume)
+        for session in inactive:
             key = SealKey(site, session, volume_id)
-            if session in over or SessionRef(site, session) in self._known.tombs:
+            if session in deleted or SessionRef(site, session) in self._known.tombs:
                 continue
-            seal = state.seal_state(self._store, key)
-            if seal == SEAL_OK:
+            commit_state = state.seal_state(self._store, key)
+            if commit_state == SEAL_OK:
                 continue
             if not state.has_manifest(self._store, key):
-                if seal != SEAL_VOID:
+                if commit_state != SEAL_VOID:
                     yield self._unknown(site, session, key)
                 continue
             try:
-                needs = needs or judge.needs(volume, sessions)
+                needs = needs or scanner.needs(volume, sessions)
             except (InvalidSpec, Unsupported) as error:
                 problem = (
                     f"backup {session} of site {site} has no commit record, and cannot be checked: {error.message}"
@@ -514,19 +510,19 @@ class Repair:
                 name = layout.manifest(site, session, volume_id)
                 yield Defect(Kind.UNCHECKED, name, problem, key, mendable=False)
                 continue
-            flaw = self._unsealed(key, needs)
-            if flaw is not None:
-                yield flaw
+            defect = self._unsealed(key, needs)
+            if defect is not None:
+                yield defect
 
     def _over(self, volume: Volume) -> set[BackupId]:
-        return {each for roll in self._known.rolls.get(volume, {}).values() for each in roll.deleted}
+        return {each for record in self._known.rolls.get(volume, {}).values() for each in record.deleted}
 
     def _unsealed(self, key: SealKey, needs: ChunkReferences) -> Defect | None:
-        """Check a session that has a manifest but no seal: the seal was lost, a collection ended the session in an
-        incomplete copy of the bank, or its operator died before it wrote the seal.
+        """Return the defect of a session with a manifest but no commit record; None if it was deleted meanwhile.
 
-        It is sealed only when it can be restored now, and when no collection, even a running one, may delete what it
-        has borrowed (docs/adr/0015). Returns None when it was deleted in the meantime.
+        The record was lost, or voided in an incomplete copy of the bank, or the operator died before writing it. With
+        `mends` the session is committed, but only if it can be restored now, and no garbage collection, even a running
+        one, may delete the chunks that it reuses (docs/adr/0015).
         """
         name = layout.manifest(*key)
         try:
@@ -535,7 +531,7 @@ class Repair:
                 return None
             manifest, digest = read
             encrypted = manifest.hash_key is not None
-            why = (
+            cause = (
                 state.why_not_ours(name, self._keys, encrypted=encrypted)
                 or self._missing(key, manifest)
                 or self._not_kept(key, manifest, needs)
@@ -544,11 +540,11 @@ class Repair:
             problem = f"{name} has no commit record, and cannot be checked: {error.message}"
             return Defect(Kind.UNCHECKED, name, problem, key, mendable=False)
         except DataCorrupt as error:
-            why = error.message
+            cause = error.message
         where = f"{key.backup_id} of site {key.site}"
-        if why:
+        if cause:
             problem = (
-                f"{where} has a manifest but no commit record, and cannot be restored as a backup: {why}. `cinderbank"
+                f"{where} has a manifest but no commit record, and cannot be restored as a backup: {cause}. `cinderbank"
                 f" bank export {key.backup_id} FILE --site {key.site} --salvage` writes what is left of it; make a new"
                 f" backup, and delete this one with `cinderbank bank delete {key.backup_id} --site {key.site} --yes`"
             )
@@ -562,9 +558,9 @@ class Repair:
         listing, missing = ChunkListing(self._store), 0
         listing.prefetch(manifest.sessions)
         for entry in self._chunks(key, manifest):
-            most = partial(manifest.geometry.most_plain_bytes, entry.index)
+            max_bytes = partial(manifest.geometry.most_plain_bytes, entry.index)
             sizes = (listing.size_of(each.ref, each.number) for each in manifest.objects(entry))
-            missing += not all(may_be_chunk(size, most(is_pack=at > 0)) for at, size in enumerate(sizes))
+            missing += not all(may_be_chunk(size, max_bytes(is_pack=at > 0)) for at, size in enumerate(sizes))
         return f"{missing} of its chunks are lost" if missing else ""
 
     def _chunks(self, key: SealKey, manifest: Manifest) -> Iterator[Entry]:
@@ -573,33 +569,33 @@ class Repair:
                 yield entry
 
     def _not_kept(self, key: SealKey, manifest: Manifest, needs: ChunkReferences) -> str:
-        """Return why a collection may delete what the backup has borrowed; empty when none may."""
+        """Return why garbage collection may delete chunks that the backup reuses; empty if it may not."""
         volume = (key.site, key.volume_id)
-        lenders = {session.backup_id for session in manifest.sessions[1:]}
-        of_volume = self._known.rolls.get(volume, {}).values()
-        over: set[BackupId] = set().union(*(roll.over for roll in of_volume))
-        for lender in sorted(lenders - over):
-            lending = SealKey(key.site, lender, key.volume_id)
-            if lending.session in self._known.tombs and lending not in self._known.voided:
-                return f"backup {lender}, whose chunks it reuses, was just deleted; run the repair again"
-        if not lenders & over:
+        bases = {session.backup_id for session in manifest.sessions[1:]}
+        records = self._known.rolls.get(volume, {}).values()
+        deleted: set[BackupId] = set().union(*(record.over for record in records))
+        for base in sorted(bases - deleted):
+            base_key = SealKey(key.site, base, key.volume_id)
+            if base_key.session in self._known.tombs and base_key not in self._known.voided:
+                return f"backup {base}, whose chunks it reuses, was just deleted; run the repair again"
+        if not bases & deleted:
             return ""
         if needs.kept:
             return needs.kept
-        for roll in of_volume:
-            if not lenders & roll.over:
+        for record in records:
+            if not bases & record.over:
                 continue
-            members = [needs.live[each] for each in sorted(roll.live) if each in needs.live]
+            members = [needs.live[each] for each in sorted(record.live) if each in needs.live]
             live: LiveChunks | None = None
             for ref, number, _ in (each for entry in self._chunks(key, manifest) for each in manifest.objects(entry)):
-                if ref.backup_id not in roll.over:
+                if ref.backup_id not in record.over:
                     continue
                 if live is None or number not in live.window:
                     first = number - number % WINDOW_PLACES
                     window = range(first, first + WINDOW_PLACES)
                     live = mark(self._store, self._keys, members, window)
-                place = np.array([number], np.uint32)
-                if not live.holds(ref.session, ref.attempt, place).all():
+                numbers = np.array([number], np.uint32)
+                if not live.holds(ref.session, ref.attempt, numbers).all():
                     return (
                         f"it reuses chunks of backup {ref.backup_id}, whose deletion did not take this backup into"
                         " account"
@@ -607,48 +603,48 @@ class Repair:
         return ""
 
     def _seal(self, key: SealKey, manifest: Manifest, digest: str) -> bool:
-        """Write the seal again. Returns False when the backup was deleted in the meantime."""
-        name, seal = layout.manifest(*key), layout.seal(*key)
+        """Write the commit record again. Returns False when the backup was deleted in the meantime."""
+        name, commit_key = layout.manifest(*key), layout.seal(*key)
         parse = partial(_require_digest, name, digest)
         body = redundancy.read(self._store, name, MAX_MANIFEST_BYTES, parse)
         if body is None:
             return False
-        # What its manifest claims may not hold any more.
-        claim = claim_of(self._store, replace(manifest, lock=None), self._keys, self.lock, lambda: self._now)
-        store = under(self._store, claim, self._now)
+        # The lock that the manifest declares may no longer hold.
+        lock = claim_of(self._store, replace(manifest, lock=None), self._keys, self.lock, lambda: self._now)
+        store = under(self._store, lock, self._now)
         redundancy.put(store, name, body)
-        # The second copy first: it takes precedence over a VOID seal.
-        redundancy.put(store, seal, seal_of(manifest, digest, claim).dump())
+        # The second copy first: it takes precedence over a VOID commit record.
+        redundancy.put(store, commit_key, seal_of(manifest, digest, lock).dump())
         if state.has_tomb(self._store, *key.session):
-            redundancy.delete(self._store, [seal])
+            redundancy.delete(self._store, [commit_key])
             return False
         state.delete_intent(self._store, *key.session)
         return True
 
-    def _roll(self, volume: Volume, uncovered: set[BackupId], silent: list[BackupId]) -> Iterator[Defect]:
-        """Find deleted backups whose roll is lost. A roll that was never written is left to a collection, unless
-        version 0.1.0 owes it and one of the `silent` sessions cannot be sealed without it."""
+    def _roll(self, volume: Volume, uncovered: set[BackupId], inactive: list[BackupId]) -> Iterator[Defect]:
+        """Find deleted backups whose deletion record is lost; with `mends`, write it. One that was never written is
+        left to garbage collection, unless version 0.1.0 omitted it and an `inactive` session needs it to commit."""
         site, volume_id = volume
-        tombs = {each: self._tombs.get(SessionRef(site, each)) for each in uncovered}
-        lost = {each for each, tomb in tombs.items() if tomb and tomb.cause is Cause.DELETED}
-        owed = {each for each, tomb in tombs.items() if tomb and tomb.cause is None}
-        owed -= {key.backup_id for key in self._known.voided if key.site == site}
-        keys = (SealKey(site, each, volume_id) for each in silent if (site, each) not in self._known.tombs)
-        if owed and any(state.has_manifest(self._store, key) for key in keys):
-            lost |= owed
+        tombstones = {each: self._tombs.get(SessionRef(site, each)) for each in uncovered}
+        lost = {each for each, tombstone in tombstones.items() if tombstone and tombstone.cause is Cause.DELETED}
+        legacy = {each for each, tombstone in tombstones.items() if tombstone and tombstone.cause is None}
+        legacy -= {key.backup_id for key in self._known.voided if key.site == site}
+        keys = (SealKey(site, each, volume_id) for each in inactive if (site, each) not in self._known.tombs)
+        if legacy and any(state.has_manifest(self._store, key) for key in keys):
+            lost |= legacy
         if not lost:
             return
         session = min(lost)
         name = layout.roll(site, session, volume_id)
         try:
             if self.mends:
-                roll = write_roll(self._store, site, volume_id, session, lost)
+                record = write_roll(self._store, site, volume_id, session, lost)
             else:
-                roll = make_roll(self._store, site, volume_id, lost)[0]
+                record = make_roll(self._store, site, volume_id, lost)[0]
         except Conflict as error:
             yield Defect(Kind.ROLL, name, f"{error.message}; run {REPAIR} again", mendable=False)
             return
-        self._known.rolls.setdefault(volume, {})[name] = roll
+        self._known.rolls.setdefault(volume, {})[name] = record
         yield Defect(
             Kind.ROLL,
             name,
@@ -658,7 +654,7 @@ class Repair:
         )
 
     def _readers(self, alive: set[tuple[str, str]]) -> Iterator[Defect]:
-        """Find pins of readers that cannot be read: it is not known which backup they protect."""
+        """Find unreadable intents of dead readers, which might pin any backup; with `mends`, delete them."""
         for (site, reader), intent in sorted(self._known.intents.items(), key=lambda row: row[0]):
             if intent is not None or layout.is_backup_id(reader) or (site, reader) in alive:
                 continue

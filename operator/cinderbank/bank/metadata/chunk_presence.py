@@ -6,8 +6,8 @@
 | does the store return it? | yes in one of INSTANT_CLASSES. In any other class its header is read |
 | do we have its data key? | the header of one chunk of each attempt is read: an attempt encrypts with one key |
 
-The name of a class never counts against a chunk: MinIO and Ceph let their administrators choose the names, and an object
-in an archive can be read while it is restored.
+A storage class alone never makes a chunk count as unreadable: MinIO and Ceph let their administrators choose the names,
+and an object in an archive can be read while it is restored.
 """
 
 from __future__ import annotations
@@ -32,9 +32,9 @@ from cinderbank.errors import CinderbankError, DataCorrupt
 INSTANT_CLASSES = frozenset(
     {"", "STANDARD", "STANDARD_IA", "ONEZONE_IA", "REDUCED_REDUNDANCY", "GLACIER_IR", "EXPRESS_ONEZONE"}
 )
-"""Storage classes that S3 defines as readable at once. INTELLIGENT_TIERING is none: it has archive tiers."""
+"""Storage classes that S3 defines as immediately readable. INTELLIGENT_TIERING is not one: it has archive tiers."""
 OPEN_LISTINGS = 32
-"""The maximum number of listings that are open at the same time. Each holds a page as the store returns it."""
+"""Limits memory: each open listing holds a page as the store returns it."""
 PAGE_ROWS = 1000
 _MAX_SIZE_BYTES = (1 << 32) - 1
 """Far more than any chunk has."""
@@ -43,7 +43,7 @@ PEEKS_AT_ONCE = 8
 
 @dataclass(frozen=True, slots=True)
 class Access:
-    """Whether a chunk can be read."""
+    """Whether a chunk can be read. `refusal` is the error that prevents it, if any."""
 
     refusal: CinderbankError | None = None
     expires: bool = False
@@ -51,13 +51,10 @@ class Access:
 
 
 class ChunkListing:
-    """Looks up the objects that attempts stored, in listings. NOT thread-safe.
+    """Looks up stored chunks in cached listings. Not thread-safe. Holds a page per attempt, at 9 bytes a row.
 
-    Go through a volume in ascending order of groups. Within a group ask in any order, and as often as needed. Then each
-    attempt is listed once, however many there are. A lower group is answered too: at no cost for an attempt that has
-    less than a page of objects, else from a new listing.
-
-    Memory: at most a page of rows for each attempt, at 9 bytes a row.
+    Each attempt is listed only once if the groups of a volume are queried in ascending order; the order within a group
+    does not matter. Going back to a lower group takes a new listing, unless the attempt fits into one page.
     """
 
     def __init__(self, store: ObjectStore) -> None:
@@ -67,11 +64,10 @@ class ChunkListing:
         self._has_key: set[AttemptRef] = set()
         self._group_start = 0
         self._peeked: dict[tuple[AttemptRef, int], Peeked | CinderbankError | None] = {}
-        """Headers of this group, and those that were read ahead."""
+        """The chunk headers of the current group, and those that were read ahead."""
 
     def prefetch(self, sessions: Iterable[SessionRef]) -> None:
-        """Fetch the first page of each of these sessions, side by side and once. It answers for all attempts on it.
-        Raises outages."""
+        """Cache the first listing page of each new session, in parallel. Outages of the store propagate."""
         new = [session for session in dict.fromkeys(sessions) if session not in self._prefetched]
         for pages in for_each(partial(_first_pages, self._store), new, OPEN_LISTINGS):
             for ref, page in pages.items():
@@ -84,7 +80,7 @@ class ChunkListing:
         return None if at is None else page.sizes_bytes[at]
 
     def access(self, ref: AttemptRef, index: int, keys: EnvelopeKeys | None) -> Access:
-        """Return whether the store returns this object, and `keys` have its data key. Raises outages."""
+        """Return whether the store serves this object and `keys` has its data key. Outages of the store propagate."""
         page, at = self._find(ref, index)
         if at is not None and page.is_instant[at] and (keys is None or ref in self._has_key):
             return Access()
@@ -102,22 +98,22 @@ class ChunkListing:
         return Access(expires=found.expires)
 
     def may_lend(self, ref: AttemptRef, entry: Entry, keys: EnvelopeKeys | None) -> bool:
-        """As `may_lend_object`, for the chunk object that `entry` names."""
+        """Return True if a new backup may reuse the chunk object that `entry` names; see `may_lend_object`."""
         return self.may_lend_object(ref, entry.index, entry.stored_bytes, keys)
 
     def may_lend_object(self, ref: AttemptRef, number: int, stored_bytes: int, keys: EnvelopeKeys | None) -> bool:
-        """Return True when a new backup may rely on this object: it has this size, and stays readable."""
+        """Return True when a new backup may reuse this object: it has this size, and stays readable."""
         return self.size_of(ref, number) == stored_bytes and self.access(ref, number, keys) == Access()
 
     def _find(self, ref: AttemptRef, number: int) -> tuple[_Page, int | None]:
-        """Return the page that holds the whole group of this number, and the place of its row there."""
+        """Return the page that holds the whole group of chunk `number`, and the chunk's row; None if it is absent."""
         start = number - number % GROUP_CHUNKS
         if start != self._group_start:
             ahead = self._peeked.items() if start > self._group_start else ()
             self._peeked = {place: found for place, found in ahead if place[1] >= start}
             self._group_start = start
         if ref not in self._pages:
-            # From the beginning, wherever the question is: most attempts have one page, which then answers all.
+            # Always list from the beginning: most attempts have one page, which then serves all lookups.
             self._pages[ref] = _Page(0).turned_to(self._store, ref, 0)
         page = self._pages[ref]
         if not page.has_group(start):
@@ -126,8 +122,7 @@ class ChunkListing:
         return page, at if at < len(page.numbers) and page.numbers[at] == number else None
 
     def _header(self, ref: AttemptRef, page: _Page, at: int) -> Peeked | CinderbankError | None:
-        """Return the header of the object in this row, or the damage that was met. Those of the next objects that will
-        need it are read at the same time."""
+        """Return the header of the object in row `at`, or its error. Reads ahead for objects that may be archived."""
         place = ref, page.numbers[at]
         if place not in self._peeked and page.is_instant[at]:
             self._peeked[place] = self._peek(ref, page, at)
@@ -162,7 +157,7 @@ class _Page:
     def __init__(self, start: int) -> None:
         self.start = start
         self.end: int | None = start
-        """None when the attempt has no more."""
+        """None if this is the attempt's last page."""
         self.numbers = array("I")
         self.sizes_bytes = array("I")
         self.is_instant = bytearray()
@@ -171,13 +166,13 @@ class _Page:
         return self.start <= start and (self.end is None or start + GROUP_CHUNKS <= self.end)
 
     def turned_to(self, store: ObjectStore, ref: AttemptRef, start: int) -> _Page:
-        """Return the page that begins with this group. Rows that this one has of it are not listed again."""
+        """Return the page that begins at chunk `start`. Rows that this page already has are not listed again."""
         page, first = _Page(start), start
         if self.end is not None and self.start <= start < self.end:
             at, first = bisect_left(self.numbers, start), self.end
             page.numbers, page.sizes_bytes = self.numbers[at:], self.sizes_bytes[at:]
             page.is_instant = self.is_instant[at:]
-        # The listing is left after one page: while it is open, it holds that page at some 300 bytes a row.
+        # Close the listing after one page: while it is open, it holds that page at about 300 bytes a row.
         rows = list(islice(state.listed_chunks(store, ref, first), PAGE_ROWS))
         page.extend(rows, first, has_more=len(rows) == PAGE_ROWS)
         return page

@@ -15,7 +15,7 @@ MOST_IDS = 8
 
 
 def copy_ids(backup_id: BackupId) -> Iterator[BackupId]:
-    """Yields the ids that a copy can have, in the order of their use. The first one is the id of the backup itself.
+    """Yield the ids that a copy can have, in the order of their use. The first one is the id of the backup itself.
 
     A bank never accepts an id twice. So if a copy was deleted there, or its session was ended, the new copy gets the
     next id. All ids start with the time of the backup, and every operator computes the same ones.
@@ -27,5 +27,5 @@ def copy_ids(backup_id: BackupId) -> Iterator[BackupId]:
 
 
 def newest_copy(store: ObjectStore, site: str, backup_id: BackupId) -> BackupId:
-    """Return the id of the copy that was made last, as the others were lost or damaged; without any, `backup_id`."""
+    """Return the ID of the last copy made, as earlier ones were lost or damaged; `backup_id` if there is none."""
     return next((each for each in reversed([*copy_ids(backup_id)]) if state.existing(store, site, each)), backup_id)

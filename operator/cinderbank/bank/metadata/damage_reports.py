@@ -35,11 +35,10 @@ from cinderbank.facts import BackupId, VolumeId
 log = logging.getLogger(__name__)
 
 Pair = tuple[int, int]
-"""First and last, both included."""
 
 
 class Ranges:
-    """A growing set of non-negative integers; NOT thread-safe. Memory follows the number of gaps."""
+    """A growing set of non-negative integers; not thread-safe. Memory grows with the number of gaps."""
 
     __slots__ = ("_firsts", "_lasts")
 
@@ -89,7 +88,7 @@ class Ranges:
 
     def minus(self, other: Ranges) -> Ranges:
         """Return the numbers that are in this set and not in `other`."""
-        left = Ranges()
+        remaining = Ranges()
         for first, last in self:
             at = first
             for number in range(bisect_left(other._lasts, first), len(other._firsts)):
@@ -97,11 +96,11 @@ class Ranges:
                 if cut_first > last:
                     break
                 if cut_first > at:
-                    left.add(at, cut_first - 1)
+                    remaining.add(at, cut_first - 1)
                 at = cut_last + 1
             if at <= last:
-                left.add(at, last)
-        return left
+                remaining.add(at, last)
+        return remaining
 
 
 NAME = "cinderbank-scrub"
@@ -111,8 +110,7 @@ MAX_REPORT_BYTES = 1024 * 1024
 MAX_SESSIONS = 1000
 MAX_BACKUPS = 2000
 MAX_RANGES = 10_000
-"""The maximum number of ranges in one report; with the ids of MAX_SESSIONS and MAX_BACKUPS it stays below
-MAX_REPORT_BYTES."""
+"""The limits of one report, which together keep it below `MAX_REPORT_BYTES`."""
 
 
 @dataclass(slots=True)
@@ -203,7 +201,7 @@ class Report:
 
 def read_reports(store: ObjectStore, here: str | None = None) -> Iterator[tuple[str, Report | CinderbankError]]:
     """Yield key and content of the damage reports of all sites; for one that cannot be read in either copy, its error.
-    With `here` only what counts at that site.
+    With the site name `here`, drill reports are reduced to the damage that counts at that site.
 
     Memory: one report. To limit the time, pass a TimedStore.
     """
@@ -240,7 +238,7 @@ def known_damage(
     skips_unreadable: bool = False,
 ) -> Damage:
     """Return the known damage of these sessions, or of all: lost chunks that must not be reused (`has_chunk`), and
-    damaged backups. With `here` as it counts at that site.
+    damaged backups. With the site name `here`, only the damage that counts at that site.
 
     Raises the error of a report that cannot be read, because nothing may be reused when the damage is not fully known.
     `skips_unreadable` ignores such reports, which is good enough to select a backup.
@@ -257,7 +255,7 @@ def known_damage(
 
 
 def report_drill(store: ObjectStore, here: str, drill: str, backup: layout.SealKey, now: datetime) -> None:
-    """Report that the restore drill `drill` (a UUID) got other bytes than this backup has. Idempotent."""
+    """Report that the restore drill `drill` (a UUID) restored data that differs from this backup. Idempotent."""
     key = layout.scrub(here, layout.ulid(UUID(drill).int))
     damage = Damage(backups={backup.session: backup.volume_id})
     redundancy.put(store, key, Report(now, DRILL, damage).dump())
@@ -272,10 +270,10 @@ def split(damage: Damage) -> Iterator[Damage]:
     chunks = [(ref, _few(ranges)) for ref, ranges in damage.chunks.items() if ranges]
     backups = list(damage.backups.items())
     while chunks or backups:
-        piece, room = Damage(), MAX_RANGES
-        while chunks and len(piece.chunks) < MAX_SESSIONS and chunks[-1][1].gaps() <= room:
+        piece, free_ranges = Damage(), MAX_RANGES
+        while chunks and len(piece.chunks) < MAX_SESSIONS and chunks[-1][1].gaps() <= free_ranges:
             ref, ranges = chunks.pop()
-            room -= ranges.gaps()
+            free_ranges -= ranges.gaps()
             piece.chunks[ref] = ranges
         piece.backups.update(backups[:MAX_BACKUPS])
         backups = backups[MAX_BACKUPS:]
@@ -288,12 +286,11 @@ def _few(ranges: Ranges) -> Ranges:
 
 
 FEW_REPORTS = 10
-"""When there are more reports than this, they are merged into as few as possible."""
 
 
 @dataclass(slots=True)
 class DamageLog:
-    """Collects the old and new damage during a check, and updates the reports at its end. NOT thread-safe. Memory: some
+    """Collects the old and new damage during a check, and updates the reports at its end. Not thread-safe. Memory: some
     400 bytes for each damaged backup, and 100 for each range of chunks."""
 
     keys: list[str] = field(default_factory=list)
@@ -315,23 +312,23 @@ class DamageLog:
 
     @classmethod
     def read(cls, store: ObjectStore) -> DamageLog:
-        """Raises what `read_reports` raises."""
-        ledger = cls()
+        """Load all damage reports of the bank. Raises what `read_reports` raises."""
+        result = cls()
         for key, report in read_reports(store):
             if isinstance(report, DataCorrupt):
-                ledger.unreadable[key] = (
+                result.unreadable[key] = (
                     f"{report.message}. Until it is deleted, new backups reuse no chunks; `cinderbank bank check --level"
                     " full` finds the damage that it listed again, and deletes it"
                 )
-                ledger.damaged.append(key)
+                result.damaged.append(key)
             elif isinstance(report, CinderbankError):
-                ledger.unreadable[key] = report.message
+                result.unreadable[key] = report.message
             elif report.level == DRILL:
-                ledger.drills[key] = report.damage
+                result.drills[key] = report.damage
             else:
-                ledger.keys.append(key)
-                ledger.known.add_all(report.damage)
-        return ledger
+                result.keys.append(key)
+                result.known.add_all(report.damage)
+        return result
 
     def found(self, damage: Damage) -> None:
         """Add damage that this check has found."""
@@ -340,7 +337,7 @@ class DamageLog:
 
     @property
     def is_full(self) -> bool:
-        """True when the new damage fills a report."""
+        """True if the new damage fills a report."""
         return len(self.fresh.backups) >= MAX_BACKUPS or len(self.fresh.chunks) >= MAX_SESSIONS
 
     def is_good(self, ref: AttemptRef, index: int) -> None:
@@ -381,21 +378,21 @@ class DamageLog:
         """
         self.write(put)
         sees_all = covers_all and not self.is_blind
-        kept = redundancy.delete(store, self._taken_back(store, sees_all=sees_all))
+        refused = redundancy.delete(store, self._taken_back(store, sees_all=sees_all))
         if sees_all and reads_all:
             for key in set(self.damaged) - set(redundancy.delete(store, self.damaged)):
                 del self.unreadable[key]
         # Patches can hide the damage of a chunk from one backup, and not from another.
-        left = self.known.minus(self._mended.minus(self._found))
+        remaining = self.known.minus(self._mended.minus(self._found))
         if sees_all:
-            left = left.minus(self._gone(store, left.minus(self._found)))
-        pieces = list(split(left))
-        is_less = bool(self.known.minus(left))
-        if not is_less and len(self.keys) <= max(FEW_REPORTS, 2 * len(pieces)):
-            return kept
+            remaining = remaining.minus(self._gone(store, remaining.minus(self._found)))
+        pieces = list(split(remaining))
+        has_shrunk = bool(self.known.minus(remaining))
+        if not has_shrunk and len(self.keys) <= max(FEW_REPORTS, 2 * len(pieces)):
+            return refused
         for piece in pieces:
             put(piece)
-        return kept + redundancy.delete(store, self.keys)
+        return refused + redundancy.delete(store, self.keys)
 
     def _taken_back(self, store: ObjectStore, *, sees_all: bool) -> list[str]:
         """Return the reports of drills whose backups were all read and found intact, or are deleted."""
@@ -406,12 +403,12 @@ class DamageLog:
         return [key for key, damage in self.drills.items() if not damage.backups]
 
     def _gone(self, store: ObjectStore, unseen: Damage) -> Damage:
-        """Return the part of `unseen`, which no backup needs any more, whose objects do not exist any more."""
+        """Return the part of `unseen` (damage that no checked backup needs) whose objects have been deleted."""
         gone = Damage()
         for ref, ranges in unseen.chunks.items():
-            there = Ranges((place, place) for place, _ in state.stored_chunks(store, ref))
-            if left := ranges.minus(there):
-                gone.chunks[ref] = left
+            stored = Ranges((number, number) for number, _ in state.stored_chunks(store, ref))
+            if absent := ranges.minus(stored):
+                gone.chunks[ref] = absent
         for session, volume_id in unseen.backups.items():
             prefix = layout.backup_prefix(*session, volume_id)
             if state.has_tomb(store, *session) or is_empty(store, prefix, layout.second(prefix)):

@@ -1,18 +1,16 @@
-"""Lists the objects of a bank for collections and deletions, and writes the rolls of deleted backups.
+"""Lists the objects of a bank for garbage collection and deletions, and writes deletion records.
 
 Backups of one volume at one site share chunks, so a chunk may be deleted only when every backup that may name it is
-known. A backup that is missing may be lost, or not copied yet. So each deletion writes, after its tombstone, a roll:
-the backups that are left (`live`), and those whose chunks may be deleted (`over`). A collection deletes chunks of
-`over` only when it finds every one of `live`. docs/adr/0015 has the proof. An old roll, or one that is written a second
-time, is safe: it allows to delete less.
+known. A missing backup may be lost, or not copied yet. So each deletion writes, after its tombstone, a deletion record:
+the remaining backups (`live`), and those whose chunks may be deleted (`over`). Garbage collection deletes chunks of
+`over` only if it finds all of `live` (proof: docs/adr/0015). An old or rewritten record is safe: less is then deleted.
 
 The order matters; each listing must end before the next one starts:
 
-    to write a roll   tombstones, intents, objects below backups/, tombstones again
-    to collect        rolls, intents, manifests (`bank.maintenance.references` reads these)
+    to write a deletion record   tombstones, intents, objects below backups/, tombstones again
+    to collect garbage           deletion records, intents, manifests (`bank.maintenance.references` reads these)
 
-A writer that commits at the same time deletes its intent only after its manifest was written. The objects of one
-listing are read side by side.
+A concurrent writer deletes its intent only after writing its manifest. The objects of one listing are read in parallel.
 """
 
 from __future__ import annotations
@@ -43,41 +41,41 @@ ROLL_ATTEMPTS = 5
 def make_roll(
     store: ObjectStore, site: str, volume_id: VolumeId, deleted: Set[BackupId]
 ) -> tuple[DeletionRecord, tuple[str, ...], frozenset[BackupId]]:
-    """Return the roll of a volume for the current state. `deleted` MUST have a tombstone, or no seal any more. Also
-    returns the keys of the rolls that this one replaces, and the tombstones that it was made from. Reads only. Raises
-    Conflict when backups of this volume keep being deleted."""
+    """Build a volume's deletion record without writing it. Return it, the keys of the records that it replaces, and the
+    sessions with a tombstone that it is based on. Each of `deleted` must have a tombstone, or no commit record any
+    more. Raises Conflict if backups of this volume keep being deleted."""
     for _ in range(ROLL_ATTEMPTS):
         older = dict(read_rolls(store, site, volume_id))
-        tombs = frozenset({*deleted, *(session for session, _ in state.tombs(store, site))})
-        known = {*_writers(store, site, volume_id)}
-        known |= state.sessions_of_volume(store, site, volume_id)
-        if _deleted_meanwhile(store, site, volume_id, tombs):
+        tombstones = frozenset({*deleted, *(session for session, _ in state.tombs(store, site))})
+        sessions = {*_writers(store, site, volume_id)}
+        sessions |= state.sessions_of_volume(store, site, volume_id)
+        if _deleted_meanwhile(store, site, volume_id, tombstones):
             continue
-        over = frozenset(deleted) | (known & tombs)
-        # Sessions without any object stay on the roll: they may be lost, or not copied yet.
-        roll = DeletionRecord(
-            live=frozenset(known.union(*(each.live for each in older.values())) - tombs),
+        over = frozenset(deleted) | (sessions & tombstones)
+        # Sessions without any object stay in the record: they may be lost, or not copied yet.
+        record = DeletionRecord(
+            live=frozenset(sessions.union(*(each.live for each in older.values())) - tombstones),
             over=frozenset(over.union(*(each.over for each in older.values()))),
         )
-        return roll, tuple(older), tombs
+        return record, tuple(older), tombstones
     raise _others_delete(volume_id)
 
 
 def write_roll(
     store: ObjectStore, site: str, volume_id: VolumeId, deleted: BackupId, others: Set[BackupId] = frozenset()
 ) -> DeletionRecord:
-    """Write the roll of a deletion whose tombstone exists, and record that in the tombstone. The roll also covers
-    `others` of the volume that have a tombstone. Idempotent. Raises what `make_roll` raises."""
+    """Write the deletion record for a backup that has a tombstone, then mark that as Deleted. The record also covers
+    `others` of the volume that have a tombstone. Idempotent. Raises what `make_deletion_record` raises."""
     name = layout.roll(site, deleted, volume_id)
     for _ in range(ROLL_ATTEMPTS):
-        roll, older, tombs = make_roll(store, site, volume_id, {deleted, *others})
-        redundancy.put(store, name, roll.dump())
-        # Only the rolls that it was made from: another deletion may have written its own in the meantime.
+        record, older, tombstones = make_roll(store, site, volume_id, {deleted, *others})
+        redundancy.put(store, name, record.dump())
+        # Delete only the records that it was built from: another deletion may have written its own meanwhile.
         redundancy.delete(store, [each for each in older if each != name])
-        if not _deleted_meanwhile(store, site, volume_id, tombs):
+        if not _deleted_meanwhile(store, site, volume_id, tombstones):
             store.put(layout.tomb(site, deleted), Tombstone(volume_id, Cause.DELETED).dump())
-            return roll
-        # The other deletion may have read the rolls before this one was written: then neither roll covers both.
+            return record
+        # Retry: the other deletion may have read the records before this one was written, so that neither covers both.
     raise _others_delete(volume_id)
 
 
@@ -88,12 +86,11 @@ def _others_delete(volume_id: VolumeId) -> Conflict:
 def read_rolls(
     store: ObjectStore, site: str, volume_id: VolumeId | None = None
 ) -> Iterator[tuple[str, DeletionRecord]]:
-    """Yield key and content of the rolls of a volume, or of all. A roll that cannot be read is skipped: then less is
-    deleted."""
+    """Yield the deletion records of a volume or site by key. Skipping unreadable ones is safe: less is deleted."""
     names = sorted(filter(layout.parse_roll, redundancy.names(store, layout.rolls_prefix(site, volume_id))))
-    for name, roll in zip(names, for_each(partial(_read_roll, store), names), strict=True):
-        if roll is not None:
-            yield name, roll
+    for name, record in zip(names, for_each(partial(_read_roll, store), names), strict=True):
+        if record is not None:
+            yield name, record
 
 
 def _read_roll(store: ObjectStore, name: str) -> DeletionRecord | None:
@@ -104,17 +101,17 @@ def _read_roll(store: ObjectStore, name: str) -> DeletionRecord | None:
         return None
 
 
-def _deleted_meanwhile(store: ObjectStore, site: str, volume_id: VolumeId, tombs: Set[BackupId]) -> bool:
+def _deleted_meanwhile(store: ObjectStore, site: str, volume_id: VolumeId, tombstones: Set[BackupId]) -> bool:
     """Return True when this volume has a new tombstone: objects may have been deleted between two listings."""
 
     def may_be_of_volume(session: BackupId) -> bool:
         try:
-            tomb = state.read_tomb(store, site, session)
+            tombstone = state.read_tomb(store, site, session)
         except DataCorrupt:
             return True
-        return tomb is None or tomb.volume_id == volume_id
+        return tombstone is None or tombstone.volume_id == volume_id
 
-    return any(for_each(may_be_of_volume, (each for each, _ in state.tombs(store, site) if each not in tombs)))
+    return any(for_each(may_be_of_volume, (each for each, _ in state.tombs(store, site) if each not in tombstones)))
 
 
 def _writers(store: ObjectStore, site: str, volume_id: VolumeId) -> Iterator[BackupId]:
@@ -147,7 +144,7 @@ class Inventory:
     """The objects of a bank. Memory: some hundred bytes for each backup, tombstone and index part; none for chunks."""
 
     rolls: dict[Volume, dict[str, DeletionRecord]] = field(default_factory=dict)
-    """Rolls by their keys."""
+    """The deletion records of each volume, by object key."""
     sessions: set[SessionRef] = field(default_factory=set)
     """Sessions with chunks, a journal, a manifest, index parts or stamps."""
     parts: dict[SealKey, list[tuple[int, int]]] = field(default_factory=dict)
@@ -155,12 +152,12 @@ class Inventory:
     tombs: dict[SessionRef, datetime | None] = field(default_factory=dict)
     """Tombstones, with the time when the store received each."""
     seals: dict[SealKey, datetime | None] = field(default_factory=dict)
-    """Seals of which a copy exists, including VOID ones, with the time when the store received them."""
+    """Commit records of which a copy exists, including VOID ones, with the time when the store received them."""
     intents: dict[tuple[str, str], Intent | None] = field(default_factory=dict)
     """By site and session or reader; None for an intent that cannot be read."""
     voided: set[SealKey] = field(default_factory=set)
-    """Sessions with a manifest that version 0.1.0 has ended, with a tombstone, because it found no seal. Nobody has
-    deleted them, and they may be backups whose seals were lost."""
+    """Sessions with a manifest that version 0.1.0 has ended, with a tombstone, because it found no commit record.
+    Nobody has deleted them, and they may be backups whose commit records were lost."""
     journals: set[SessionRef] | None = None
     """Sessions with a journal; None when journals were not listed."""
     stamps: dict[SealKey, list[str]] = field(default_factory=dict)
@@ -170,8 +167,7 @@ class Inventory:
         return session in self.intents
 
     def pinned(self, volume: Volume) -> set[BackupId]:
-        """Return the backups of this volume that writers or readers pin, and the `voided` ones: they keep what they
-        need although they may have a tombstone."""
+        """Return the volume's pinned and `voided` backups, whose chunks are kept even if they have a tombstone."""
         return {key.backup_id for key in self.voided if (key.site, key.volume_id) == volume} | {
             base.backup_id
             for intent in self.intents.values()
@@ -185,54 +181,53 @@ def by_volume(store: ObjectStore, known: Inventory) -> tuple[dict[Volume, set[Ba
     """Return the sessions with stored objects by volume, and those whose volume is not known. Sends one GET for each
     session of which only chunks or a journal are left."""
     volumes: dict[Volume, set[BackupId]] = {}
-    left = set(known.sessions)
+    unassigned = set(known.sessions)
 
-    def note(session: SessionRef, volume_id: VolumeId) -> None:
-        if session in left:
-            left.discard(session)
+    def assign(session: SessionRef, volume_id: VolumeId) -> None:
+        if session in unassigned:
+            unassigned.discard(session)
             volumes.setdefault((session.site, volume_id), set()).add(session.backup_id)
 
     for key in (*known.parts, *known.seals):
-        note(key.session, key.volume_id)
-    for (site, volume_id), of_volume in known.rolls.items():
-        for roll in of_volume.values():
-            for backup_id in roll.over | roll.live:
-                note(SessionRef(site, backup_id), volume_id)
-    for session in sorted(left):
-        mark: Intent | Tombstone | None = known.intents.get(session)
-        if mark is None:
+        assign(key.session, key.volume_id)
+    for (site, volume_id), records in known.rolls.items():
+        for record in records.values():
+            for backup_id in record.over | record.live:
+                assign(SessionRef(site, backup_id), volume_id)
+    for session in sorted(unassigned):
+        marker: Intent | Tombstone | None = known.intents.get(session)
+        if marker is None:
             with suppress(DataCorrupt):
-                mark = state.read_tomb(store, *session)
-        if mark is not None and mark.volume_id is not None:
-            note(session, mark.volume_id)
-    return volumes, left
+                marker = state.read_tomb(store, *session)
+        if marker is not None and marker.volume_id is not None:
+            assign(session, marker.volume_id)
+    return volumes, unassigned
 
 
 def of_bank(store: ObjectStore) -> Inventory:
-    """List the objects of all sites."""
-    found, journals = Inventory(), set[SessionRef]()
+    inventory, journals = Inventory(), set[SessionRef]()
     sites = list(state.sites(store))
     for site in sites:
-        for name, roll in read_rolls(store, site):
+        for name, record in read_rolls(store, site):
             if (key := layout.parse_roll(name)) is not None:
-                found.rolls.setdefault((site, key.volume_id), {})[name] = roll
+                inventory.rolls.setdefault((site, key.volume_id), {})[name] = record
     for site in sites:
-        found.sessions.update(_sessions_below(store, site, layout.folder(site, "chunks")))
+        inventory.sessions.update(_sessions_below(store, site, layout.folder(site, "chunks")))
         journals.update(_sessions_below(store, site, layout.folder(site, "journal")))
-        _list_backup_objects(store, layout.backups_prefix(site), found)
-        found.tombs |= {SessionRef(site, each): put_at for each, put_at in state.tombs(store, site)}
+        _list_backup_objects(store, layout.backups_prefix(site), inventory)
+        inventory.tombs |= {SessionRef(site, each): put_at for each, put_at in state.tombs(store, site)}
         prefix = layout.folder(site, "seals")
-        # The first copy last: a VOID seal has no second one, and its age matters.
-        for place in (layout.second(prefix), prefix):
-            for row in store.list_keys(place):
-                seal = layout.parse_seal(layout.first(row.key))
-                if seal is not None:
-                    found.seals[seal] = row.last_modified
-    found.sessions |= journals
-    found.journals = journals
-    found.intents = _intents_of(store, sites)
-    found.voided = set(_voided(store, found))
-    return found
+        # The first copy comes last: a VOID commit record has no second copy, and its age matters.
+        for copy_prefix in (layout.second(prefix), prefix):
+            for row in store.list_keys(copy_prefix):
+                commit_key = layout.parse_seal(layout.first(row.key))
+                if commit_key is not None:
+                    inventory.seals[commit_key] = row.last_modified
+    inventory.sessions |= journals
+    inventory.journals = journals
+    inventory.intents = _intents_of(store, sites)
+    inventory.voided = set(_voided(store, inventory))
+    return inventory
 
 
 def _sessions_below(store: ObjectStore, site: str, folder: str) -> Iterator[SessionRef]:
@@ -241,17 +236,17 @@ def _sessions_below(store: ObjectStore, site: str, folder: str) -> Iterator[Sess
             yield SessionRef(site, session)
 
 
-def _voided(store: ObjectStore, known: Inventory) -> Iterator[SealKey]:
-    """Yield the sessions for `Inventory.voided`. Sends a GET for each one that has both a tombstone and parts."""
+def _voided(store: ObjectStore, inventory: Inventory) -> Iterator[SealKey]:
+    """Yield the sessions for `BankInventory.voided`. Sends a GET for each that has both a tombstone and parts."""
 
     def is_voided(key: SealKey) -> bool:
         with suppress(DataCorrupt):
-            tomb = state.read_tomb(store, *key.session)
-            if tomb is not None and tomb.cause is None:
+            tombstone = state.read_tomb(store, *key.session)
+            if tombstone is not None and tombstone.cause is None:
                 return state.was_voided(store, key) and state.has_manifest(store, key)
         return False
 
-    keys = [key for key in known.parts if key.session in known.tombs]
+    keys = [key for key in inventory.parts if key.session in inventory.tombs]
     return compress(keys, for_each(is_voided, keys))
 
 
@@ -273,30 +268,29 @@ def holders(store: ObjectStore) -> tuple[list[SessionRef], int]:
 
 
 def of_volume(store: ObjectStore, volume: Volume) -> Inventory:
-    """List the objects that concern one volume. Sessions without index parts are included only when a roll names
-    them."""
+    """List the objects of one volume. Sessions without index parts appear only if a deletion record names them."""
     site, volume_id = volume
-    found = Inventory()
-    found.rolls[volume] = dict(read_rolls(store, site, volume_id))
-    _list_backup_objects(store, layout.backups_prefix(site, volume_id), found)
-    for roll in found.rolls[volume].values():
-        found.sessions |= {SessionRef(site, session) for session in roll.over | roll.live}
-    found.tombs |= {SessionRef(site, each): put_at for each, put_at in state.tombs(store, site)}
-    found.intents = _intents_of(store, state.sites(store))
-    found.voided = set(_voided(store, found))
-    return found
+    inventory = Inventory()
+    inventory.rolls[volume] = dict(read_rolls(store, site, volume_id))
+    _list_backup_objects(store, layout.backups_prefix(site, volume_id), inventory)
+    for record in inventory.rolls[volume].values():
+        inventory.sessions |= {SessionRef(site, session) for session in record.over | record.live}
+    inventory.tombs |= {SessionRef(site, each): put_at for each, put_at in state.tombs(store, site)}
+    inventory.intents = _intents_of(store, state.sites(store))
+    inventory.voided = set(_voided(store, inventory))
+    return inventory
 
 
-def _list_backup_objects(store: ObjectStore, prefix: str, found: Inventory) -> None:
+def _list_backup_objects(store: ObjectStore, prefix: str, inventory: Inventory) -> None:
     for row in redundancy.list_both(store, prefix):
-        known = layout.parse_backup_object(layout.first(row.key))
-        backup = known.backup if known else layout.parse_stamps(row.key)
+        parsed = layout.parse_backup_object(layout.first(row.key))
+        backup = parsed.backup if parsed else layout.parse_stamps(row.key)
         if backup is None:
             continue
-        # A session with nothing but stamps counts too: without its tombstone, a roll would take it for a lost backup.
-        found.sessions.add(backup.session)
-        parts = found.parts.setdefault(backup, [])
-        if known is None:
-            found.stamps.setdefault(backup, []).append(row.key)
-        elif known.part is not None and known.part not in parts:
-            parts.append(known.part)
+        # A session with only stamps counts too: without its tombstone, a deletion record would treat it as lost.
+        inventory.sessions.add(backup.session)
+        parts = inventory.parts.setdefault(backup, [])
+        if parsed is None:
+            inventory.stamps.setdefault(backup, []).append(row.key)
+        elif parsed.part is not None and parsed.part not in parts:
+            parts.append(parsed.part)

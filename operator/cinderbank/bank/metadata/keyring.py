@@ -3,7 +3,7 @@
     add      every data key is wrapped by one more KEK
     remove   write the marker of the removal, mark its data keys as spent, create a new data key, delete what it wraps
 
-The cost of both follows the number of data keys, not of the stored data: chunks are never rewritten.
+The cost of both depends on the number of data keys, not on the stored data: chunks are never rewritten.
 
 A removed KEK decrypts nothing in the bank. Somebody who has it, and a copy of the bank's `keys/` from before, can still
 decrypt what was encrypted until then. Later backups are safe because of the new data key, even when that person deletes
@@ -65,8 +65,8 @@ IF_IT_HAD_NO_KEY = (
 class Keyring:
     """The data keys of one bank that our key-encryption keys (KEKs, at least one) unwrap. Thread-safe.
 
-    `accepts_plain` allows to read unencrypted backups from this bank. It is off by default, because somebody with write
-    access to the bucket could replace an encrypted backup by such a one. `newest_data_key` is the newest data key that
+    `accepts_plain` allows reading unencrypted backups from this bank. It is off by default, because somebody with write
+    access to the bucket could substitute one for an encrypted backup. `newest_data_key` is the newest data key that
     has encrypted, as recorded outside the bucket: an older one never encrypts again, whatever is missing in the bucket.
     """
 
@@ -92,9 +92,9 @@ class Keyring:
         """Return a data key. Raises InvalidSpec (BankKeyWrong) when none of our KEKs unwraps it, DataCorrupt."""
         name = data_key_id.hex()
         with self._lock:
-            known = self._opened.get(name)
-        if known is not None:
-            return known
+            cached = self._opened.get(name)
+        if cached is not None:
+            return cached
         found = self._unwrap(name)
         if found is None:
             raise self._wrong(name)
@@ -102,11 +102,13 @@ class Keyring:
             return self._opened.setdefault(name, found)
 
     def _unwrap(self, name: str) -> DataKey | None:
+        """Unwrap the data key with the ID `name`; None if no KEK of ours wraps it. A point-in-time view also tries the
+        first versions. If a wrapped key fails to open and no other one works, raises DataWithheld or InvalidSpec."""
         damage: CinderbankError | None = None
-        places: list[tuple[ObjectStore, str | None]] = [(self.store, self.bank_id)]
+        sources: list[tuple[ObjectStore, str | None]] = [(self.store, self.bank_id)]
         if (originals := first_versions(self.store)) is not None:
-            places.append((originals, None))  # bank.json of that time may be a thief's
-        for (store, bank_id), kek in product(places, self.keks):
+            sources.append((originals, None))  # bank.json of that time may be an attacker's
+        for (store, bank_id), kek in product(sources, self.keks):
             try:
                 found = unwrap(store, bank_id, name, kek)
             except (DataCorrupt, InvalidSpec) as error:
@@ -121,39 +123,37 @@ class Keyring:
         return None
 
     def opens_stored(self, data_key_id: str) -> bool:
-        """Return True when one of our KEKs unwraps this data key as stored in the bank now, ignoring the cache. Raises
+        """Return True if one of our KEKs unwraps this data key as stored now, ignoring the cache. Raises
         DataCorrupt."""
         return self._unwrap(data_key_id) is not None
 
     @staticmethod
-    def _withheld(name: str, why: str) -> DataWithheld:
+    def _withheld(name: str, reason: str) -> DataWithheld:
         return DataWithheld(
-            f"{why}. The data that it encrypts can be read again once keys/{name}/ is restored from a copy, or from"
+            f"{reason}. The data that it encrypts can be read again once keys/{name}/ is restored from a copy, or from"
             " older object versions: until then delete nothing"
         )
 
     def _wrong(self, name: str) -> InvalidSpec | DataCorrupt:
-        there = list_keys(self.store).wrapped.get(name)
-        if not there:
+        kek_ids = list_keys(self.store).wrapped.get(name)
+        if not kek_ids:
             return self._withheld(name, f"data key {name} is not in the bank at {self.store.where()}")
         return InvalidSpec(
-            f"data key {name} of the bank at {self.store.where()} is opened by key(s) {named(there)}, the configured"
+            f"data key {name} of the bank at {self.store.where()} is opened by key(s) {named(kek_ids)}, the configured"
             f" one(s) are {named(kek.id for kek in self.keks)}: configure one of the former, or ask someone who has"
             " one to run `cinderbank bank key add`",
             reason="BankKeyWrong",
         )
 
     def reading(self, hash_key_id: str | None = None) -> BackupKeys:
-        """Return the keys to read a backup; `hash_key_id` is the hash key that its manifest names (None: decrypt
-        only)."""
+        """Return the keys to read a backup whose manifest names `hash_key_id`. With None, they can only decrypt."""
         hash_key = None
         if hash_key_id is not None:
             hash_key = self.data_key(bytes.fromhex(hash_key_id)).hash_key()
         return BackupKeys(self, None, hash_key_id, hash_key)
 
     def writing(self) -> BackupKeys:
-        """Return the keys for a new backup. Creates a data key when there is none that may encrypt, or the current one
-        is too old.
+        """Return the keys for a new backup. Creates a data key if none may encrypt, or the current one is too old.
 
         Also wraps every data key that we can unwrap by each KEK of ours, so that a KEK which was added to a Secret
         opens all backups. Idempotent. Raises InvalidSpec (BankKeyWrong, BankKeyRetired).
@@ -171,8 +171,7 @@ class Keyring:
             current = self.new_data_key(listing)
         with self._lock:
             self.newest_data_key = max(self.newest_data_key or "", current.id.hex())
-        # The oldest data key that we can unwrap keys the hashes, so that equal chunks are found across changes of the
-        # data key.
+        # Hashes are keyed by the oldest data key that we can unwrap, so that equal chunks are found across rotations.
         first = opened[0] if opened else current
         usable = frozenset(each.id.hex() for each in (*opened, current))
         return BackupKeys(self, current, first.id.hex(), first.hash_key(), usable)
@@ -198,6 +197,7 @@ class Keyring:
         return not others and self.now_seconds() - current.made_seconds > EPOCH_SECONDS
 
     def trusted(self, listing: KeyListing) -> list[KeyEncryptionKey]:
+        """Return our KEKs that have not been removed from the bank."""
         return [kek for kek in self.keks if kek.id not in listing.retired]
 
     def _unwrapped(self, name: str, listing: KeyListing) -> Iterator[DataKey]:
@@ -217,7 +217,7 @@ class Keyring:
 
     def ensure_wrapped(self, listing: KeyListing) -> list[DataKey]:
         """Wrap every data key that we can unwrap by each KEK of ours, for reading. Returns these data keys, oldest
-        first. Removed KEKs are ignored: somebody who has one could have added a data key of his own."""
+        first. Removed KEKs are ignored: somebody who has one could have added a data key of their own."""
         opened = []
         for name in listing.wrapped:
             found = next(self._unwrapped(name, listing), None)
@@ -232,18 +232,17 @@ class Keyring:
         name, trusted = data_key.id.hex(), self.trusted(listing)
         missing = [kek for kek in trusted if kek.id not in listing.wrapped[name]]
         self._wrap(data_key, missing, reads_only=True)
-        once = [kek for kek in trusted if (name, kek.id) in listing.once]
+        single_copy = [kek for kek in trusted if (name, kek.id) in listing.once]
         with suppress(Forbidden, StoreFull):  # one copy is enough to continue
-            self._wrap(data_key, once, reads_only=True)
+            self._wrap(data_key, single_copy, reads_only=True)
 
     def new_data_key(self, listing: KeyListing) -> DataKey:
         """Create a new data key, wrapped by all our KEKs that were not removed."""
         keks = self.trusted(listing)
         if not keks:
             raise self.all_removed()
-        # Its id must be greater than those of all data keys that encrypted before, whatever the clock says: the
-        # greatest id is the current one. Data keys that we cannot unwrap do not count: anybody with write access to
-        # the bucket may have added them.
+        # The greatest ID is the current one, so the new ID must exceed all earlier ones, whatever the clock says. Data
+        # keys that we cannot unwrap do not count: anybody with write access to the bucket may have added them.
         ours = (name for name in listing.wrapped if next(self._unwrapped(name, listing), None))
         newest = max([self.newest_data_key or "", *ours]) or "0" * 32
         after = int(newest[:12], 16) + 1
@@ -254,10 +253,10 @@ class Keyring:
         return data_key
 
     def _wrap(self, data_key: DataKey, keks: Sequence[KeyEncryptionKey], *, reads_only: bool) -> None:
-        put: list[str] = []
+        written: list[str] = []
         for kek in keks:
-            put += put_wrapped(self.store, data_key, kek, reads_only=reads_only)
-        if take_back_removed(self.store, put):
+            written += put_wrapped(self.store, data_key, kek, reads_only=reads_only)
+        if take_back_removed(self.store, written):
             raise self.all_removed()
 
     def all_removed(self) -> InvalidSpec:
@@ -274,7 +273,7 @@ class Keyring:
 
 @dataclass(frozen=True, slots=True)
 class BackupKeys:
-    """The keys of one backup; implements `chunk.EnvelopeKeys`."""
+    """The keys of one backup (`ring` is the bank's keyring); implements `chunk.EnvelopeKeys`."""
 
     ring: Keyring
     _current: DataKey | None
@@ -282,7 +281,7 @@ class BackupKeys:
     """The id of the data key that the chunk hashes are keyed by. Only backups with the same id share chunks."""
     _hash_key: bytes | None = field(repr=False)
     usable_ids: frozenset[str] = frozenset()
-    """Of the data keys that opened when a new backup began: it may borrow chunks under each."""
+    """The IDs of the data keys that could be unwrapped when a new backup began. It may reuse chunks under each."""
 
     @property
     def current(self) -> DataKey:
@@ -307,7 +306,7 @@ def keys_of_backup(keys: Keyring | None, hash_key_id: str | None) -> BackupKeys 
 
 @dataclass(frozen=True, slots=True)
 class Opening:
-    """How the keys open a bank, for the status of a BackupBank: ids only. The bank works in spite of `problems`."""
+    """The encryption state of a bank, for the status of a BackupBank: IDs only. The bank works despite `problems`."""
 
     encrypted: bool
     kek_ids: tuple[str, ...]
@@ -324,8 +323,8 @@ def opening(store: ObjectStore, keys: Keyring | None, remembered: str | None = N
     """Check that our keys open the bank. Reads only. `remembered` is the `data_key_id` that the last call returned.
 
     Raises InvalidSpec: BankKeyMissing when the bank is encrypted and `keys` is None; BankKeyWrong when they
-    do not open its newest data key, BankKeyRetired when all of them were removed. Nothing is written to the past, so
-    there any of its data keys is enough: a thief may have added one, or have marked our keys as removed.
+    do not open its newest data key, BankKeyRetired when all of them were removed. A point-in-time view is read-only, so
+    there any data key is enough: an attacker may have added one, or have marked our keys as removed.
     """
     try:
         return _opening(store, keys, remembered)
@@ -344,7 +343,8 @@ def opening(store: ObjectStore, keys: Keyring | None, remembered: str | None = N
         raise
 
 
-def _opening(store: ObjectStore, keys: Keyring | None, remembered: str | None) -> Opening:
+def _opening(store: ObjectStore, keys: Keyring | None, recorded_id: str | None) -> Opening:
+    """Do the work of `check_keys`, without its exception for point-in-time views."""
     listing = list_keys(store)
     if keys is None:
         if listing.wrapped:
@@ -363,22 +363,22 @@ def _opening(store: ObjectStore, keys: Keyring | None, remembered: str | None) -
             " each; somebody with write access to the bucket has put them back"
         )
     current = keys.current(listing)
-    there = [name for name in listing.wrapped if not listing.is_of_nobody(name)]
+    data_key_ids = [name for name in listing.wrapped if not listing.is_of_nobody(name)]
     try:
-        if there:
-            keys.data_key(bytes.fromhex(there[-1]))
+        if data_key_ids:
+            keys.data_key(bytes.fromhex(data_key_ids[-1]))
     except (InvalidSpec, DataCorrupt) as error:
         # Anybody with write access to the bucket can add a data key: that must not lock us out of the bank.
         if current is None:
             raise
         problems.append(error.message)
-    newest = remembered or ""
+    newest = recorded_id or ""
     if current is not None:
         newest = max(newest, current.id.hex())
-        behind = listing.kek_ids - listing.retired - listing.wrapped[current.id.hex()]
-        if behind:
+        outdated = listing.kek_ids - listing.retired - listing.wrapped[current.id.hex()]
+        if outdated:
             problems.append(
-                f"key(s) {named(behind)} do not open the newest backups: run `cinderbank bank key add` with"
+                f"key(s) {named(outdated)} do not open the newest backups: run `cinderbank bank key add` with"
                 " the file of each, or remove them"
             )
     return Opening(
@@ -387,7 +387,7 @@ def _opening(store: ObjectStore, keys: Keyring | None, remembered: str | None) -
         tuple(problems),
         newest or None,
         tuple(sorted(removed)),
-        remembered if remembered and remembered not in listing.wrapped else None,
+        recorded_id if recorded_id and recorded_id not in listing.wrapped else None,
     )
 
 
@@ -422,18 +422,18 @@ def add_kek(keys: Keyring, kek: KeyEncryptionKey) -> int:
             " create a new one with `cinderbank bank key generate FILE`",
             reason="BankKeyRetired",
         )
-    wider = keys.holding([*keys.keks, kek])
+    extended = keys.holding([*keys.keks, kek])
     if not listing.wrapped:
-        wider.new_data_key(listing)
+        extended.new_data_key(listing)
         return 1
     # All are unwrapped first: a key that opens only a part of the bank would look as if it opened everything.
     opened = [
-        wider.data_key(bytes.fromhex(data_key_id))
+        extended.data_key(bytes.fromhex(data_key_id))
         for data_key_id in listing.wrapped
-        if not listing.is_of_nobody(data_key_id) or wider.opens_stored(data_key_id)
+        if not listing.is_of_nobody(data_key_id) or extended.opens_stored(data_key_id)
     ]
     for data_key in opened:
-        wider.wrap_to_read(data_key, listing)
+        extended.wrap_to_read(data_key, listing)
     return len(opened)
 
 
@@ -446,30 +446,29 @@ def remove_kek(keys: Keyring, kek_id: str) -> int:
     """
     others = keys.holding([kek for kek in keys.keks if kek.id != kek_id])
     before = _known(keys.store, kek_id)
-    again = kek_id in before.retired
-    held = _held(before, kek_id, again)
-    for data_key_id in held:
+    was_removed = kek_id in before.retired
+    data_key_ids = _held(before, kek_id, was_removed)
+    for data_key_id in data_key_ids:
         _prove_openable(others, kek_id, data_key_id)
-    if held and not others.trusted(before):
+    if data_key_ids and not others.trusted(before):
         raise others.all_removed()
-    mark = to_json({"key_encryption_key": kek_id}, RETIRED_NAME)
-    redundancy.put(keys.store, layout.retired_key(kek_id), mark)
-    # Listed after the marker was written: a process that wraps by this KEK from now on sees the marker, and deletes its
-    # wrapped key.
+    marker = to_json({"key_encryption_key": kek_id}, RETIRED_NAME)
+    redundancy.put(keys.store, layout.retired_key(kek_id), marker)
+    # List after writing the marker: a process that wraps by this KEK later sees the marker and deletes its wrapped key.
     listing = list_keys(keys.store)
-    held = _held(listing, kek_id, again)
-    for data_key_id in held:
+    data_key_ids = _held(listing, kek_id, was_removed)
+    for data_key_id in data_key_ids:
         mark_spent(keys.store, data_key_id)
-    if held and others.current(list_keys(keys.store)) is None:
+    if data_key_ids and others.current(list_keys(keys.store)) is None:
         others.new_data_key(listing)
-    for data_key_id in held:
+    for data_key_id in data_key_ids:
         _prove_openable(others, kek_id, data_key_id)
         # Both copies in one request: a copy that is left could be used to restore the other one.
-        places = redundancy.both(layout.wrapped_key(data_key_id, kek_id))
-        delete_or_raise(keys.store, list(places))
-    if _held(list_keys(keys.store), kek_id, again):
+        copies = redundancy.both(layout.wrapped_key(data_key_id, kek_id))
+        delete_or_raise(keys.store, list(copies))
+    if _held(list_keys(keys.store), kek_id, was_removed):
         raise Conflict(f"key {kek_id} wraps a data key again: another operator or command uses it; remove it once more")
-    return len(held)
+    return len(data_key_ids)
 
 
 def replace_kek(keys: Keyring, old_id: str, new: KeyEncryptionKey) -> int:
@@ -488,13 +487,13 @@ def replace_kek(keys: Keyring, old_id: str, new: KeyEncryptionKey) -> int:
     return count
 
 
-def _held(listing: KeyListing, kek_id: str, again: bool) -> list[str]:
-    """Return the data keys that this KEK unwraps. When it is removed `again`, those that only removed KEKs unwrap are
+def _held(listing: KeyListing, kek_id: str, was_removed: bool) -> list[str]:
+    """Return the data keys that this KEK unwraps. If it `was_removed` before, those that only removed KEKs unwrap are
     left out: somebody who has the KEK can add such keys at will, and must not block the removal of the others."""
     return [
         name
         for name, kek_ids in listing.wrapped.items()
-        if kek_id in kek_ids and not (again and listing.is_of_nobody(name))
+        if kek_id in kek_ids and not (was_removed and listing.is_of_nobody(name))
     ]
 
 
@@ -542,8 +541,7 @@ def generate_kek(path: Path) -> KeyEncryptionKey:
 
 
 def read_key_file(path: Path) -> KeyEncryptionKey:
-    """Read a key from a file. Raises InvalidSpec: BankKeyFile when it cannot be read, BankKeyInvalid when it is not a
-    valid key."""
+    """Read a KEK from a file. Raises InvalidSpec: BankKeyFile if it is unreadable, BankKeyInvalid if it is no key."""
     try:
         with path.open("rb") as file:
             content = file.read(MAX_KEY_FILE_BYTES)

@@ -1,4 +1,4 @@
-"""Reads whether a session is a backup: one that has a seal and no tombstone (`exists`).
+"""Reads whether a session is a backup: one that has a commit record and no tombstone (`exists`).
 
 When the first copy of an object is lost or damaged, the second one is read (`bank.store.redundancy`).
 """
@@ -33,12 +33,11 @@ from cinderbank.facts import BackupId, BankFacts, PointKey, VolumeId
 SEAL_DAMAGED = "damaged"
 MAX_SITES = 4096
 MAX_SEAL_KEYS = 1000
-"""The maximum number of keys to list for one seal: only one is ours, foreign ones are skipped."""
+"""The maximum number of keys to list for one commit record: only one is ours, foreign ones are skipped."""
 MAX_CATALOG_MANIFEST_BYTES = 4 << 20
 """The maximum size of a manifest that is read for a catalog: it is parsed within some 60 MiB of memory, and the
 maximum of 65,535 sessions fits."""
 MAX_TOLD = 5
-"""The maximum number of sites that a message names."""
 REPAIR = "`cinderbank bank repair --run`"
 IN_A_RESTORE = "Name the site in spec.source.bank.site of a new VolumeRestore"
 
@@ -53,23 +52,19 @@ def ways_out(site: str, backup_id: str) -> str:
 
 
 def with_ways_out(error: DataCorrupt, site: str, backup_id: str) -> str:
-    """Return the message of an error about this backup, with the commands that help. For withheld data these are left
-    out: its own message says what to bring back."""
+    """Return the error's message with recovery commands, except for withheld data, whose message has its own remedy."""
     if isinstance(error, DataWithheld):
         return error.message
     return f"{error.message}. {ways_out(site, backup_id)}"
 
 
 def is_of_store(error: CinderbankError) -> bool:
-    """Return True when the store is unavailable or denies access: such an error says nothing about the object that was
-    read."""
+    """Return True if the store is unavailable or denies access, which says nothing about the object being read."""
     return isinstance(error, Retryable) or error.reason.startswith("BankAccess")
 
 
 @dataclass(frozen=True, slots=True)
 class Sealed:
-    """A seal and its key."""
-
     key: SealKey
     seal: Seal
 
@@ -105,26 +100,25 @@ def read_tomb(store: ObjectStore, site: str, backup_id: str) -> Tombstone | None
 
 
 def read_seal(store: ObjectStore, site: str, backup_id: str, volume_id: VolumeId | None = None) -> Sealed | None:
-    """Return the seal of a backup, or None. Sends one GET when the volume is known; else one more LIST, and two when
-    there is no seal."""
+    """Return a backup's commit record, or None. Sends one GET, and one or two LISTs if the volume is unknown."""
     if volume_id is None:
         found = seal_key(store, site, backup_id)
         if found is None:
             return None
         volume_id = found.volume_id
     name = layout.seal(site, backup_id, volume_id)
-    seal = redundancy.read(store, name, MAX_CONTROL_BYTES, lambda body: Seal.parse(body, name))
-    if seal is None:
+    record = redundancy.read(store, name, MAX_CONTROL_BYTES, lambda body: Seal.parse(body, name))
+    if record is None:
         return None  # maybe deleted between LIST and GET
-    if seal.state == SEAL_VOID:
-        seal = _second_seal(store, name) or seal
-    return Sealed(SealKey(site, BackupId(backup_id), volume_id), seal)
+    if record.state == SEAL_VOID:
+        record = _second_seal(store, name) or record
+    return Sealed(SealKey(site, BackupId(backup_id), volume_id), record)
 
 
 def seal_key(store: ObjectStore, site: str, backup_id: str) -> SealKey | None:
-    """Return the key of the only seal of this backup, damaged or not; None when it has none."""
-    for place in redundancy.both(layout.seal_prefix(site, backup_id)):
-        keys = (layout.parse_seal(layout.first(row.key)) for row in bounded(store, place, MAX_SEAL_KEYS))
+    """Return the key of the only commit record of this backup, damaged or not; None when it has none."""
+    for prefix in redundancy.both(layout.seal_prefix(site, backup_id)):
+        keys = (layout.parse_seal(layout.first(row.key)) for row in bounded(store, prefix, MAX_SEAL_KEYS))
         found = set(filter(None, keys))
         if len(found) > 1:
             raise DataCorrupt(f"backup {backup_id} of site {site} has {len(found)} commit records")
@@ -134,8 +128,8 @@ def seal_key(store: ObjectStore, site: str, backup_id: str) -> SealKey | None:
 
 
 def _second_seal(store: ObjectStore, name: str) -> Seal | None:
-    """Return the second copy of a seal whose first copy is VOID. It is OK in a copied bank, when a collection ended the
-    session before the first copy of its seal arrived."""
+    """Return the second copy of a commit record; None if it is missing or damaged. In a copied bank it can be OK while
+    the first is VOID, if garbage collection ended the session before the first copy arrived."""
     try:
         body = store.get(layout.second(name), MAX_CONTROL_BYTES)
         return None if body is None else Seal.parse(body, name)
@@ -144,24 +138,24 @@ def _second_seal(store: ObjectStore, name: str) -> Seal | None:
 
 
 def read_ok_seal(store: ObjectStore, site: str, backup_id: str, volume_id: VolumeId | None = None) -> Sealed | None:
-    """As `read_seal`, but None also for a VOID one."""
+    """Return a backup's commit record; None if it is missing or VOID."""
     found = read_seal(store, site, backup_id, volume_id)
     return found if found is not None and found.is_ok else None
 
 
 def is_sealed_ok(store: ObjectStore, key: SealKey) -> bool:
-    """Return True when the seal exists and is not VOID. Sends one GET. Raises DataCorrupt."""
+    """Return True when the commit record exists and is not VOID. Sends one GET. Raises DataCorrupt."""
     return read_ok_seal(store, *key) is not None
 
 
 def committed(store: ObjectStore, site: str, backup_id: BackupId, volume_id: VolumeId | None = None) -> Sealed | None:
-    """Return the seal of a backup that is neither VOID nor deleted; None when there is none."""
-    sealed = read_ok_seal(store, site, backup_id, volume_id)
-    return None if sealed is None or has_tomb(store, site, backup_id) else sealed
+    """Return a backup's commit record; None if that is missing or VOID, or if the backup has a tombstone."""
+    commit = read_ok_seal(store, site, backup_id, volume_id)
+    return None if commit is None or has_tomb(store, site, backup_id) else commit
 
 
 def seal_state(store: ObjectStore, key: SealKey) -> str:
-    """Return SEAL_OK, SEAL_VOID, or SEAL_DAMAGED when the seal cannot be read; an empty string when there is none."""
+    """Return the state of a commit record: OK, VOID, `COMMIT_DAMAGED` if it is unreadable, or "" if there is none."""
     try:
         found = read_seal(store, *key)
     except DataCorrupt:
@@ -170,21 +164,21 @@ def seal_state(store: ObjectStore, key: SealKey) -> str:
 
 
 def was_voided(store: ObjectStore, key: SealKey) -> bool:
-    """Return True when the first copy of the seal is VOID, whatever the second one says: a collection has ended this
-    session because it found no seal. Raises DataCorrupt."""
+    """Return True if garbage collection ended this session: the first copy of its commit record is VOID, whatever the
+    second one says. Raises DataCorrupt."""
     name = layout.seal(*key)
     body = store.get(name, MAX_CONTROL_BYTES)
     return body is not None and Seal.parse(body, name).state == SEAL_VOID
 
 
 def may_be_sealed(store: ObjectStore, key: SealKey) -> bool:
-    """True when the seal is OK or cannot be read."""
+    """Return True if the commit record is OK or unreadable."""
     return seal_state(store, key) in (SEAL_OK, SEAL_DAMAGED)
 
 
 def exists(store: ObjectStore, key: SealKey) -> bool:
-    """Return True when this is a backup, whole or not: a copy of its seal is there and is not VOID, and it has no
-    tombstone. Nothing else decides that, not a roll either. `listing.sealed_keys` lists by the same rule."""
+    """Return True if this is a backup, intact or not: a copy of its commit record exists and is not VOID, and it has no
+    tombstone. Deletion records do not matter. `listing.sealed_keys` lists by the same rule."""
     return may_be_sealed(store, key) and not has_tomb(store, *key.session)
 
 
@@ -226,11 +220,11 @@ def read_manifest(
 
 
 def _own_manifest(store: ObjectStore, body: bytes, key: SealKey, keys: Keyring | None) -> Manifest:
-    """Parse the manifest of this backup. Raises DataCorrupt when it belongs to another one."""
+    """Parse a manifest. Raises DataCorrupt if it belongs to another backup than `key`."""
     name = layout.manifest(*key)
     manifest = _parse_manifest(store, body, name, keys)
-    if (about := manifest.key) != key:
-        raise DataCorrupt(f"{name}: contains the manifest of backup {about.backup_id} of volume {about.volume_id}")
+    if (owner := manifest.key) != key:
+        raise DataCorrupt(f"{name}: contains the manifest of backup {owner.backup_id} of volume {owner.volume_id}")
     return manifest
 
 
@@ -243,13 +237,13 @@ def _parse_manifest(store: ObjectStore, body: bytes, name: str, keys: Keyring | 
 def sealed_manifest(
     store: ObjectStore, sealed: Sealed, keys: Keyring | None, max_bytes: int = MAX_MANIFEST_BYTES
 ) -> Manifest:
-    """Return the manifest that a seal names. Raises DataCorrupt when it is missing or another one, InvalidSpec:
+    """Return the manifest that a commit record names. Raises DataCorrupt if it is missing or differs, and InvalidSpec:
     BankKeyMissing, BankKeyWrong, BankPlainBackup when `keys` accept encrypted backups only."""
     key, digest = sealed.key, sealed.seal.manifest_digest
     try:
         read = read_manifest(store, *key, keys, max_bytes, digest)
     except DataCorrupt:
-        # A seal does not name its backup: the first copy may belong to another one.
+        # A commit record does not name its backup: the first copy may belong to another one.
         other = _second_seal(store, layout.seal(*key))
         if other is None or other.manifest_digest == digest:
             raise
@@ -263,19 +257,19 @@ def sealed_manifest(
 def open_manifest(
     store: ObjectStore, key: PointKey, keys: Keyring | None, max_bytes: int = MAX_MANIFEST_BYTES
 ) -> Manifest | None:
-    """Return the manifest of a sealed backup; None when its seal is VOID or missing. Raises what `sealed_manifest`
-    does. Does not check for a tombstone."""
-    sealed = read_ok_seal(store, *key)
-    return None if sealed is None else sealed_manifest(store, sealed, keys, max_bytes)
+    """Return a backup's manifest; None if its commit record is VOID or missing. Does not check for a tombstone. Raises
+    what `read_committed_manifest` raises."""
+    commit = read_ok_seal(store, *key)
+    return None if commit is None else sealed_manifest(store, commit, keys, max_bytes)
 
 
 def refuse_plain(manifest: Manifest, keys: Keyring | None) -> None:
     """Raise InvalidSpec (BankPlainBackup) for an unencrypted backup when `keys` accept encrypted backups only."""
     if keys is None or manifest.hash_key is not None or keys.accepts_plain:
         return
-    about = manifest.description
+    info = manifest.description
     raise InvalidSpec(
-        f"backup {about.backup_id} of site {about.site} is not encrypted, but this bank has an encryption key. If it"
+        f"backup {info.backup_id} of site {info.site} is not encrypted, but this bank has an encryption key. If it"
         " was made before the bank got its key, set spec.encryption.plainBackups: Readable of the BackupBank"
         " (plainBackups: true in a bank configuration file); otherwise somebody with write access to the bucket has"
         " put it there",
@@ -299,8 +293,7 @@ def why_not_ours(key: str, keys: object | None, *, encrypted: bool) -> str:
 
 
 def bounded(store: ObjectStore, prefix: str, most: int, delimiter: str = "") -> Iterator[Listed]:
-    """List a prefix that holds few objects. Raises Unavailable after `most` rows: the listing of a hostile store may
-    never end."""
+    """List a prefix with few objects. Raises Unavailable after `most` rows, as a hostile store may list forever."""
     for number, row in enumerate(store.list_keys(prefix, delimiter=delimiter)):
         if number >= most:
             raise Unavailable(
@@ -323,8 +316,8 @@ def site_of(store: ObjectStore, backup_id: BackupId, *, way_out: str = IN_A_REST
     """Return the only site that has this backup; None when no site has it. Sends at least two requests for each site.
 
     Ids are random, so two sites have the same one only when somebody copied or forged it. Whether a backup can be read
-    does not decide which one is right, because a forger controls that. Raises SourceGone (BackupAmbiguous, with the way
-    out).
+    does not decide which one is right, because a forger controls that. So if several sites have it, this raises
+    SourceGone (BackupAmbiguous), with the hint `way_out` in the message.
     """
     found = [site for site in sites(store) if _may_have(store, site, backup_id)]
     if len(found) > 1:
@@ -338,7 +331,7 @@ def site_of(store: ObjectStore, backup_id: BackupId, *, way_out: str = IN_A_REST
 
 
 def _may_have(store: ObjectStore, site: str, backup_id: BackupId) -> bool:
-    """Return True also when the backup cannot be read: the caller learns why when it opens the backup."""
+    """Return True if the site has this backup, even unreadable: the caller gets the error when it opens the backup."""
     try:
         return committed(store, site, backup_id) is not None
     except CinderbankError as error:
@@ -348,8 +341,7 @@ def _may_have(store: ObjectStore, site: str, backup_id: BackupId) -> bool:
 
 
 def tombs(store: ObjectStore, site: str, after: str = "") -> Iterator[tuple[BackupId, datetime | None]]:
-    """Yield the deleted and discarded sessions of a site whose ids sort after `after`, with the time when the store
-    received each tombstone."""
+    """Yield the session ID and write time of each tombstone of a site, starting after the ID `after`."""
     prefix = layout.folder(site, "tombs")
     for row in store.list_keys(prefix, start_after=after and prefix + after):
         if (session := layout.parse_tomb(row.key)) is not None:
@@ -357,15 +349,14 @@ def tombs(store: ObjectStore, site: str, after: str = "") -> Iterator[tuple[Back
 
 
 def intents(store: ObjectStore, site: str, kind: str = "intents") -> Iterator[tuple[str, Listed]]:
-    """Yield the sessions and readers of a site that have an intent, or with "beats" a heartbeat, and that object."""
+    """Yield the session or reader ID and the listing row of each intent of a site; with "beats", of each heartbeat."""
     for row in store.list_keys(layout.folder(site, kind)):
         if (session := layout.parse_intent(row.key)) is not None:
             yield session, row
 
 
 def attempts(store: ObjectStore, prefix: str) -> set[int]:
-    """Return the attempts that have objects below this prefix of a session. Raises Unavailable for an endless
-    listing."""
+    """Return the attempts that have objects below a session's prefix. Raises Unavailable for an endless listing."""
     rows = bounded(store, prefix, layout.MAX_ATTEMPT, delimiter="/")
     return {number for row in rows if row.is_prefix and (number := layout.parse_attempt_prefix(row.key)) is not None}
 
@@ -376,7 +367,7 @@ def stored_chunks(store: ObjectStore, ref: AttemptRef, first: int = 0) -> Iterat
 
 
 def listed_chunks(store: ObjectStore, ref: AttemptRef, first: int = 0) -> Iterator[tuple[int, Listed]]:
-    """As `stored_chunks`, with the whole row of the listing."""
+    """Yield number and listing row of the chunks of an attempt, in order, from chunk `first` on."""
     prefix = layout.session_chunks_prefix(*ref.session)
     after = layout.chunk(*ref, first - 1) if first else ""
     for row in store.list_keys(f"{prefix}{ref.attempt:04x}/", start_after=after):
@@ -405,10 +396,9 @@ def session_chunks(
 
 
 def sessions_of_volume(store: ObjectStore, site: str, volume_id: VolumeId) -> set[BackupId]:
-    """Return the sessions of a volume that have a manifest, an index part or stamps, in either copy. Sends two LISTs
-    for 1000 sessions."""
-    places = redundancy.both(layout.backups_prefix(site, volume_id))
-    return {session for place in places for session in sessions_below(store, place)}
+    """Return a volume's sessions with a manifest, index part or stamps in either copy. Sends two LISTs per 1000."""
+    prefixes = redundancy.both(layout.backups_prefix(site, volume_id))
+    return {session for prefix in prefixes for session in sessions_below(store, prefix)}
 
 
 def sessions_below(store: ObjectStore, prefix: str, after: str = "") -> Iterator[BackupId]:
@@ -420,8 +410,7 @@ def sessions_below(store: ObjectStore, prefix: str, after: str = "") -> Iterator
 
 
 def find_volume(store: ObjectStore, site: str, backup_id: str) -> VolumeId | None:
-    """Return the volume of a session that has chunks, from the keys of its manifest or index parts; None when it has
-    none."""
+    """Return the volume of a session from the keys of its manifest or index; None without these, or without chunks."""
     if is_empty(store, layout.session_chunks_prefix(site, backup_id)):
         return None
     return next((volume_id for _, volume_id in backup_objects(store, site, backup_id)), None)
@@ -430,9 +419,9 @@ def find_volume(store: ObjectStore, site: str, backup_id: str) -> VolumeId | Non
 def backup_objects(store: ObjectStore, site: str, backup_id: str) -> Iterator[tuple[str, VolumeId]]:
     """Yield key and volume of the manifest, index and stamps of a backup whose volume is not known. Slow: it sends two
     LISTs for each volume of the site."""
-    for place in redundancy.both(layout.backups_prefix(site)):
-        for volume in store.list_keys(place, delimiter="/"):
-            volume_id = volume.key.removeprefix(place).removesuffix("/")
+    for prefix in redundancy.both(layout.backups_prefix(site)):
+        for volume in store.list_keys(prefix, delimiter="/"):
+            volume_id = volume.key.removeprefix(prefix).removesuffix("/")
             if volume.is_prefix and layout.is_uuid(volume_id):
                 for row in store.list_keys(f"{volume.key}{backup_id}/"):
                     yield row.key, VolumeId(volume_id)
@@ -440,34 +429,34 @@ def backup_objects(store: ObjectStore, site: str, backup_id: str) -> Iterator[tu
 
 def observe(store: ObjectStore, site: str, backup_id: BackupId, keys: Keyring | None) -> BankFacts:
     """Return what the bank holds of one session (`ports.Bank.observe`). Raises what the store raises, and DataCorrupt
-    for an intent or a seal that cannot be read."""
+    for an intent or a commit record that cannot be read."""
     intent = read_intent(store, site, backup_id)
     volume_id = None if intent is None else intent.volume_id
-    sealed = read_ok_seal(store, site, backup_id, volume_id)
+    commit = read_ok_seal(store, site, backup_id, volume_id)
     facts = BankFacts(intent=intent is not None, has_tombstone=has_tomb(store, site, backup_id))
-    if sealed is not None:
-        return _observe_sealed(store, sealed, keys, facts)
+    if commit is not None:
+        return _observe_sealed(store, commit, keys, facts)
     if volume_id is None:
         return facts
     return _observe_unsealed(store, layout.manifest(site, backup_id, volume_id), keys, facts)
 
 
-def _observe_sealed(store: ObjectStore, sealed: Sealed, keys: Keyring | None, facts: BankFacts) -> BankFacts:
-    """Seals are not encrypted, so somebody who can write a manifest can write its seal as well: the manifest is
-    checked."""
-    key, seal = sealed.key, sealed.seal
+def _observe_sealed(store: ObjectStore, commit: Sealed, keys: Keyring | None, facts: BankFacts) -> BankFacts:
+    """Add what is known of a committed session to `facts`. The manifest is verified, because commit records are not
+    encrypted, so whoever can forge a manifest can forge its commit record too."""
+    key, record = commit.key, commit.seal
     name = layout.manifest(*key)
-    body = _sealed_body(store, name, seal.manifest_digest)
-    is_sealed_one = body is not None and object_digest(body) == seal.manifest_digest
-    facts = replace(facts, manifest=is_sealed_one, sealed=True)
-    if body is not None and (why := why_not_ours(name, keys, encrypted=is_envelope(body))):
-        return replace(facts, not_ours=why)
+    body = _sealed_body(store, name, record.manifest_digest)
+    digest_matches = body is not None and object_digest(body) == record.manifest_digest
+    facts = replace(facts, manifest=digest_matches, sealed=True)
+    if body is not None and (reason := why_not_ours(name, keys, encrypted=is_envelope(body))):
+        return replace(facts, not_ours=reason)
     try:
         if keys is not None:
-            if body is None or not is_sealed_one:
-                there = "no manifest" if body is None else "another manifest"
+            if body is None or not digest_matches:
+                stored = "no manifest" if body is None else "another manifest"
                 raise DataCorrupt(
-                    f"backup {key.backup_id} of site {key.site} is committed, but {there} is stored at its key"
+                    f"backup {key.backup_id} of site {key.site} is committed, but {stored} is stored at its key"
                 )
             _own_manifest(store, body, key, keys)
     except DataCorrupt as error:
@@ -477,55 +466,55 @@ def _observe_sealed(store: ObjectStore, sealed: Sealed, keys: Keyring | None, fa
         facts = replace(facts, unreadable=error)
     return replace(
         facts,
-        manifest_digest=seal.manifest_digest,
-        size_bytes=seal.size_bytes,
-        stored_bytes=seal.stored_bytes,
-        zero_bytes=seal.zero_bytes,
-        reused_bytes=seal.reused_bytes,
-        base_id=seal.base_id,
-        locked_until=seal.locked_until,
+        manifest_digest=record.manifest_digest,
+        size_bytes=record.size_bytes,
+        stored_bytes=record.stored_bytes,
+        zero_bytes=record.zero_bytes,
+        reused_bytes=record.reused_bytes,
+        base_id=record.base_id,
+        locked_until=record.locked_until,
     )
 
 
-def _sealed_body(store: ObjectStore, name: str, sealed_digest: str) -> bytes | None:
-    """Return the manifest object: of its two copies the one that the seal names, else the first. Returns empty bytes,
-    which are no valid manifest, when it is larger than allowed: a session that somebody has damaged must still end."""
+def _sealed_body(store: ObjectStore, name: str, committed_digest: str) -> bytes | None:
+    """Return the copy of the manifest that has this digest, else the first one. Return empty bytes, which are no valid
+    manifest, if it is larger than allowed: a session that somebody has damaged must still end."""
     found: list[bytes] = []
 
-    def take(body: bytes) -> bytes:
+    def verify(body: bytes) -> bytes:
         found.append(body)
-        if object_digest(body) != sealed_digest:
+        if object_digest(body) != committed_digest:
             raise DataCorrupt(f"{name}: is not the one that the commit record names")
         return body
 
     try:
-        return redundancy.read(store, name, MAX_MANIFEST_BYTES, take)
+        return redundancy.read(store, name, MAX_MANIFEST_BYTES, verify)
     except DataCorrupt:
         return found[0] if found else b""
 
 
 def _observe_unsealed(store: ObjectStore, name: str, keys: Keyring | None, facts: BankFacts) -> BankFacts:
     try:
-        # Only sealed backups have a second copy.
+        # Only committed backups have a second copy.
         body = store.get(name, MAX_MANIFEST_BYTES)
     except DataCorrupt:
-        body = b""  # as above
+        body = b""  # an invalid manifest: a damaged session must still end
     if body is None:
         return facts
     facts = replace(facts, manifest=True)
-    if why := why_not_ours(name, keys, encrypted=is_envelope(body)):
-        return replace(facts, not_ours=why)
+    if reason := why_not_ours(name, keys, encrypted=is_envelope(body)):
+        return replace(facts, not_ours=reason)
     facts = replace(facts, manifest_digest=object_digest(body))
     try:
-        about = _parse_manifest(store, body, name, keys).description
+        description = _parse_manifest(store, body, name, keys).description
     except CinderbankError:
-        # `seal` refuses it with a message. Observing must not fail, or the session could never be discarded.
+        # The commit refuses it with a message. Observing must not fail, or the session could never be discarded.
         return facts
     return replace(
         facts,
-        size_bytes=about.size_bytes,
-        stored_bytes=about.stored_bytes,
-        reused_bytes=about.reused_bytes,
-        base_id=about.base_id,
-        content_format=about.content_format,
+        size_bytes=description.size_bytes,
+        stored_bytes=description.stored_bytes,
+        reused_bytes=description.reused_bytes,
+        base_id=description.base_id,
+        content_format=description.content_format,
     )

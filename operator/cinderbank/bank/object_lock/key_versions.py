@@ -1,7 +1,7 @@
-"""Proves that the locked versions of bank.json and keys/ open a backup, before its lock is claimed.
+"""Proves that the locked versions of bank.json and keys/ open a backup, before its lock is declared.
 
 A lock keeps whatever it is set on. The good version may be gone by then, or have a lock in the other mode. And a listing
-cannot tell a thief's work from a key that was removed or a bank.json that was rebuilt. So the versions are read.
+cannot tell an attack from a removed key or a rebuilt bank.json. So the versions are read.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from cinderbank.bank.store.interface import MAX_CONTROL_BYTES
 from cinderbank.bank.store.versions import Retention, Version, VersionedStore, has_locked_twin, of_key, oldest
 
 Ends = tuple[Version, Version | None]
-"""The newest entry of an object and its first version: a view of the past reads one of these."""
+"""The newest entry of an object and its first version: a point-in-time view reads one of these."""
 
 
 def data_key_of(store: VersionedStore, key: str) -> str | None:
@@ -43,8 +43,8 @@ class RequiredKeys:
     data_key_ids: Collection[str] = ()
 
     def first_unmet(self, store: VersionedStore, objects: Iterable[Ends]) -> str | None:
-        """Return bank.json or the folder of a data key, if no good version of it has the lock. The newest versions of
-        `objects` must be locked. Sends one GET for each need, unless its object was hit."""
+        """Return bank.json or the folder of a data key if no usable version of it has the lock, else None. The newest
+        versions of `objects` must already be locked. Sends one GET for each required object, more if it was damaged."""
         has_good = partial(self._has_good, store, {ends[0].key: ends for ends in objects})
         if not has_good(layout.BANK, self._is_our_header):
             return layout.BANK
@@ -65,6 +65,8 @@ class RequiredKeys:
     def _has_good(
         self, store: VersionedStore, objects: dict[str, Ends], key: str, opens: Callable[[bytes], object]
     ) -> bool:
+        """Return True if either copy of `key` has a locked version, its newest or its first, that `opens` accepts."""
+
         def is_good(version: Version) -> bool:
             with suppress(*redundancy.DAMAGE):
                 return not version.is_marker and bool(opens(store.get_version(version, MAX_CONTROL_BYTES) or b""))

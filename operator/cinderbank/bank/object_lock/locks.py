@@ -1,16 +1,16 @@
-"""Locks every object that a backup needs, so that nobody can take it away for a number of days.
+"""Locks every object that a backup needs, so that nobody can delete it for a number of days.
 
-    new chunks, index, manifest, seal   are written with their lock
-    borrowed objects                    are locked by version id when their index part is complete, unless the base's
-                                        lock is long enough
-    bank.json, keys/                    the same, before the manifest
+    new chunks, index, manifest, commit record   written with their lock
+    reused objects                               locked by version ID when their index part is complete, unless the
+                                                 base's lock is long enough
+    bank.json, keys/ (the "shared" objects)      the same, before the manifest
 
-A claim is written only after what it claims: that of the manifest after all of these, that of the seal after the
-manifest. So a writer may be killed at any moment. Locks are set in the order chunks, index, bank.json and keys/, manifest:
-whoever continues takes the lock of an index part or a manifest for a proof of those before it.
+The manifest and the commit record declare a lock only after it is set, so a writer may be killed at any moment. Locks
+are set in the order chunks, index, shared objects, manifest: a later attempt takes the lock of an index part or a
+manifest as proof of those before it.
 
-All backups of a volume within one generation get the same end of their lock, so a borrowed object needs one request in a
-generation and not one each night. Volumes begin their generations at different times. docs/adr/0038-locks.md.
+All locks of a volume's backups within one generation end at the same time, so a reused object needs one request per
+generation, not per backup. Volumes begin their generations at different times. See docs/adr/0038-locks.md.
 """
 
 from __future__ import annotations
@@ -64,15 +64,14 @@ DAY = timedelta(days=1)
 MOST_DAYS = 3650
 GENERATION_DAYS = 10
 MARGIN = DAY
-"""From the beginning of a transfer to its seal. If that takes longer, the seal may have to extend all locks."""
+"""The time allowed from the start of a transfer to its commit. A later commit may have to extend all locks."""
 AT_ONCE = 16
-"""The number of locks that are extended at the same time."""
 ENTRIES_AT_ONCE = 32_768
 
 
 @dataclass(frozen=True, slots=True)
 class Lock:
-    """The setting of a bank: each backup is locked for at least `days` after its seal."""
+    """The Object Lock setting of a bank: each backup is locked for at least `days` after its commit."""
 
     mode: LockMode
     days: int
@@ -83,27 +82,25 @@ class Lock:
 
     @property
     def most_days(self) -> int:
-        """No lock that we set lasts longer."""
+        """The longest duration of any lock that we set."""
         return self.days + self.generation_days + MARGIN.days
 
     def least(self, now: datetime) -> Retention:
-        """What a backup needs that is sealed now."""
+        """Return the minimum retention of a backup that is committed now."""
         return Retention(self.mode, now + self.days * DAY)
 
     def of_backup(self, volume_id: VolumeId, now: datetime) -> Retention:
-        """What a backup gets whose transfer begins now: the end of the generation in which its days are over."""
+        """Return the retention of a backup that starts now: `days` plus the margin, rounded up to a generation end."""
         length = int((self.generation_days * DAY).total_seconds())
         needed = int((now + self.days * DAY + MARGIN).timestamp())
         return Retention(self.mode, datetime.fromtimestamp(needed + (uuid.UUID(volume_id).int - needed) % length, UTC))
 
     def of_shared(self, now: datetime) -> Retention:
-        """What bank.json and keys/ get: no less than any backup has got until now, so that it never shortens a lock."""
+        """Return the retention of bank.json and keys/: at least that of any backup so far, so no lock is shortened."""
         return Retention(self.mode, now.astimezone(UTC).replace(microsecond=0) + self.most_days * DAY)
 
 
 class Locking(Forwarding):
-    """Writes each object with a lock."""
-
     def __init__(self, store: VersionedStore, retention: Retention) -> None:
         super().__init__(store)
         self._retention = retention
@@ -113,9 +110,9 @@ class Locking(Forwarding):
 
 
 class LockingKeys(Forwarding):
-    """The store through which keys/ is written. A KEK that is added must open every backup as long as that is locked, as
-    the other KEKs may be removed afterwards. The versions of bank.json tell how long that is in each mode, also if the
-    setting was changed, or this writer has none."""
+    """Locks the objects that are written below keys/. An added KEK must open every backup as long as that is locked,
+    since the other KEKs may be removed afterwards. The versions of bank.json show how long that is in each mode, even
+    if the setting was changed, or this writer has none."""
 
     def __init__(self, store: VersionedStore, lock: Lock | None, now: Callable[[], datetime]) -> None:
         super().__init__(store)
@@ -125,7 +122,7 @@ class LockingKeys(Forwarding):
         name = layout.first(key)
         is_added = layout.parse_wrapped_key(name) is not None and WrappedKey.parse(joined(body), name).reads_only
         if self._lock is None and not keeps_versions(self.inner):
-            # All that was read may be older than the versioning of the bucket: then only the response to a PUT tells.
+            # Every object read so far may predate the bucket's versioning, which then shows only in a PUT response.
             is_stored = self.inner.put(key, body, if_absent)
             if not (is_stored and is_added and keeps_versions(self.inner)):
                 return is_stored
@@ -157,12 +154,12 @@ class LockingKeys(Forwarding):
         except CinderbankError as error:
             if self._lock or not _is_refusal(error):
                 raise
-            return []  # a bank without the setting needs neither these requests nor the rights for them
+            return []  # a bank without the setting needs neither these requests nor the permissions for them
 
 
 class Unchanged(Forwarding):
-    """Does not list an object that was overwritten by other bytes, so that no backup borrows it: its lock would keep
-    what a thief has written, and that of the good version would end."""
+    """Hides chunks that were overwritten with different bytes from listings, so that no backup reuses them. The new
+    lock would protect what an attacker has written, while that of the good version would expire."""
 
     def list_keys(self, prefix: str, delimiter: str = "", start_after: str = "") -> Iterator[Listed]:
         if delimiter or layout.parse_chunk_session(prefix) is None:
@@ -175,7 +172,7 @@ class Unchanged(Forwarding):
 
 
 def under(store: ObjectStore, claim: LockClaim | None, now: datetime) -> ObjectStore:
-    """Return the store through which the objects of a backup with this claim are written."""
+    """Return a store that writes with the declared lock `claim`; `store` itself if that is None or about to expire."""
     if claim is None or claim.retention.until <= now + timedelta(hours=1):  # S3 refuses a lock that has ended
         return store
     return Locking(versioned(store), claim.retention)
@@ -184,8 +181,7 @@ def under(store: ObjectStore, claim: LockClaim | None, now: datetime) -> ObjectS
 def named_objects(
     entries: Iterable[Entry], sessions: Sequence[SessionRef], skips: Callable[[AttemptRef], bool] = lambda ref: False
 ) -> dict[str, bool]:
-    """Return the keys of the objects that these entries name, sorted. The value is False for block hashes, without
-    which a backup is whole."""
+    """Map the sorted keys of the objects that the entries name to whether a restore needs them (not block hashes)."""
     found: dict[tuple[int, int, int], bool] = {}
     for entry in entries:
         if not entry.is_hole:
@@ -200,13 +196,13 @@ def named_objects(
 
 
 def objects_in_parts(entries: Iterable[Entry], sessions: Sequence[SessionRef]) -> Iterator[dict[str, bool]]:
-    """As `named_objects`, a part of the volume at a time."""
-    for some in batched(entries, ENTRIES_AT_ONCE):
-        yield named_objects(some, sessions)
+    """Yield the `named_objects` of one batch of entries at a time."""
+    for batch in batched(entries, ENTRIES_AT_ONCE):
+        yield named_objects(batch, sessions)
 
 
 def index_parts(manifest: Manifest, but_attempt: int = 0) -> list[str]:
-    """Return the keys of the first copies."""
+    """Return the keys of a backup's index parts (first copies), except those that `but_attempt` stored."""
     parts = enumerate(manifest.parts)
     return [layout.index_part(*manifest.key, it.attempt, n) for n, it in parts if it.attempt != but_attempt]
 
@@ -226,41 +222,41 @@ def shared_versions(store: VersionedStore) -> list[Version]:
 
 
 def _lock_shared(
-    store: VersionedStore, needs: RequiredKeys, wanted: Retention, began: datetime, of_base: LockClaim | None = None
+    store: VersionedStore, needs: RequiredKeys, wanted: Retention, began: datetime, base_lock: LockClaim | None = None
 ) -> str:
-    """Lock bank.json and keys/, except what `of_base` has locked. Returns `LockClaim.shared`. Raises DataCorrupt.
+    """Lock bank.json and keys/, except what `base_lock` covers. Return `LockClaim.shared`. Raises DataCorrupt.
 
-    The writer has had them in memory since it `began`, and cannot judge the keys of others. So where one was deleted since,
-    or was ever overwritten, its first version is locked too.
+    The writer has had these objects in memory since it `began`, and cannot verify the keys of others. So if one was
+    deleted since then, or was ever overwritten, its first version is locked too.
     """
     found = [(new, first) for new, first in _shared(store) if not new.is_marker or new.last_modified >= began - SKEW]
     digest = _digest(newest for newest, _ in found if not newest.is_marker)
-    if of_base is not None and of_base.shared == digest:
+    if base_lock is not None and base_lock.shared == digest:
         return digest
-    locked = _locked_by(of_base, (newest for newest, _ in found)) if of_base else set()
+    locked = _locked_by(base_lock, (newest for newest, _ in found)) if base_lock else set()
     due = [ends for ends in found if ends[0] not in locked]
     extend_versions(store, (newest for newest, _ in due if not newest.is_marker), wanted)
     for newest, first in due:
         if first is not None and not _keeps_first(store, first, newest, wanted):
             _keep_in_governance(store, first, wanted.until)
-    if unmet := needs.first_unmet(store, found):
+    if unlocked := needs.first_unmet(store, found):
         raise DataCorrupt(
-            f"{unmet} was overwritten or deleted before it could be locked. If a key was removed from the bank"
+            f"{unlocked} was overwritten or deleted before it could be locked. If a key was removed from the bank"
             f" meanwhile, make a new backup. {SEE_THE_PAST}"
         )
     return digest
 
 
-def _locked_by(claim: LockClaim, shared: Iterable[Version]) -> set[Version]:
-    """Return the versions that this claim has locked, if objects were only added since; otherwise none. Age alone proves
-    nothing: an old version comes back when its delete marker is removed."""
-    old = [each for each in shared if not each.is_marker and each.last_modified <= claim.since + SKEW]
-    return set(old) if _digest(old) == claim.shared else set()
+def _locked_by(declared: LockClaim, shared: Iterable[Version]) -> set[Version]:
+    """Return the versions that the declared lock covers, if objects were only added since; otherwise none. Age alone
+    proves nothing: an old version comes back when its delete marker is removed."""
+    old = [each for each in shared if not each.is_marker and each.last_modified <= declared.since + SKEW]
+    return set(old) if _digest(old) == declared.shared else set()
 
 
 def _keep_in_governance(store: VersionedStore, first: Version, until: datetime) -> None:
-    """For a wrapped key that was hit before it got the new mode: it may be that of the KEK in the safe. But it may also be a
-    removed key, so it is not written again, and gets no lock in Compliance mode that the setting does not ask for."""
+    """Extend the Governance lock of a wrapped key that was deleted or replaced before it got the new mode, or warn. An
+    offline KEK may need it. But its KEK may have been removed, so it is neither rewritten nor given Compliance mode."""
     if layout.parse_wrapped_key(layout.first(first.key)) is None:
         return
     wanted, held = Retention(LockMode.GOVERNANCE, until), store.retention(first.key, first.id)
@@ -269,15 +265,15 @@ def _keep_in_governance(store: VersionedStore, first: Version, until: datetime) 
 
 
 def _keeps_first(store: VersionedStore, first: Version, newest: Version, wanted: Retention) -> bool:
-    """Lock the bytes that an object had first, unless `newest` has them. Returns False if no version of them can get this
-    lock. After a change of the mode only the one can that was written again."""
+    """Lock an object's original bytes, unless `newest` has them. Return False if no version with these bytes can get
+    the lock. After a change of the mode, only a version that was written again can."""
     if first.looks_like(newest) or store.retain(first, wanted) or has_same_bytes(store, first, newest):
         return True
     return _keeps_twin(store, first, wanted)
 
 
 def _keeps_twin(store: VersionedStore, refused: Version, wanted: Retention) -> bool:
-    """True if any version with the same bytes has this lock, or gets it."""
+    """Ensure that some version with the same bytes as `refused` has the lock. Return False if none can get it."""
     twins = ((each, lock) for each, lock in locks_of(store, refused.key) if has_same_bytes(store, each, refused))
     return any(lock.covers(wanted) or (each.id != refused.id and store.retain(each, wanted)) for each, lock in twins)
 
@@ -301,11 +297,11 @@ def extend(store: VersionedStore, version: Version, wanted: Retention) -> None:
         return
     if found is not None and found.mode is wanted.mode:
         # Writing it again would store the whole volume once more in each generation, where nobody can delete it.
-        why = (
+        reason = (
             f"the lock of {version.key} may not be extended to {wanted.until:%Y-%m-%d}, for example because the S3"
             " policy allows fewer days"
         )
-        raise _cannot_lock(store, why)
+        raise _cannot_lock(store, reason)
     # A lock cannot change its mode, but a new version with the same bytes can have any.
     body = store.get_version(version, version.size_bytes)
     if body is None:
@@ -318,14 +314,13 @@ def extend(store: VersionedStore, version: Version, wanted: Retention) -> None:
 
 
 def extend_versions(store: VersionedStore, versions: Iterable[Version], wanted: Retention) -> int:
-    """As `extend`, side by side. Returns their number."""
+    """Call `extend_lock` for these versions in parallel, and return their number."""
     with closing(run_parallel((partial(extend, store, each, wanted) for each in versions), AT_ONCE)) as extended:
         return sum(each.result() is None for each in extended)
 
 
 def extend_objects(store: VersionedStore, keys: dict[str, bool], wanted: Retention) -> int:
-    """Lock the current versions of these objects (see `named_objects`), and return their number. Raises DataCorrupt
-    when one that is needed is gone."""
+    """Lock these objects and return their number. Raises DataCorrupt if one whose value in `keys` is True is lost."""
 
     def current() -> Iterator[Version]:
         for key, versions in versions_of(store, keys):
@@ -335,7 +330,7 @@ def extend_objects(store: VersionedStore, keys: dict[str, bool], wanted: Retenti
                     raise _deleted(key)
                 continue
             yield newest
-            # It may have been overwritten since it was borrowed: then the first version is the one that is needed.
+            # It may have been overwritten since it was reused: then the first version is the one that is needed.
             if (first := oldest(versions)) and not _keeps_first(store, first, newest, wanted) and keys[key]:
                 raise DataCorrupt(f"{key} was overwritten before it could be locked; make a new backup")
 
@@ -343,15 +338,15 @@ def extend_objects(store: VersionedStore, keys: dict[str, bool], wanted: Retenti
 
 
 def both_copies(*keys: str) -> dict[str, bool]:
-    """As `named_objects`. One copy is enough for a backup to be whole."""
+    """Return both copies of each key for `extend_objects`, marked as optional because either one is enough."""
     return dict.fromkeys(sorted(redundancy.both(*keys)), False)
 
 
 def _lock_index(
     store: VersionedStore, manifest: Manifest, wanted: Retention, keys: BackupKeys | None, but_attempt: int = 0
 ) -> None:
-    """Lock both copies of each index part, and then read it, which proves what was locked; an encrypted one only with
-    `keys`. Raises DataCorrupt. The objects that the parts name MUST be locked before (`has_locked_part`)."""
+    """Lock both copies of each index part, then read it to verify what was locked (if encrypted, only with `keys`).
+    Raises DataCorrupt. The objects that the parts name must already be locked (see `has_locked_part`)."""
     geometry = manifest.geometry
     for number, (part, ref) in enumerate(zip(index_parts(manifest), manifest.parts, strict=True)):
         if ref.attempt == but_attempt:
@@ -367,8 +362,8 @@ def _lock_index(
 def lock_whole(
     store: VersionedStore, manifest: Manifest, entries: Iterable[Entry], wanted: Retention, keys: Keyring | None = None
 ) -> str:
-    """Lock all that a backup needs and that exists, whatever was locked before. With `keys` it proves that the locked data
-    keys open. Idempotent. Returns `LockClaim.shared`."""
+    """Lock every existing object that a backup needs, relying on no earlier lock. With `keys`, verify that the locked
+    data keys can be unwrapped. Idempotent. Return `LockClaim.shared`."""
     key = manifest.key
     samples: dict[str, str] = {}  # an attempt has one folder, and encrypts with one data key
     for objects in objects_in_parts(entries, manifest.sessions):
@@ -387,25 +382,25 @@ def lock_whole(
 def reliable_claim(
     store: VersionedStore, manifest: Manifest, wanted: Retention, *, locks_new_keys: bool = False
 ) -> LockClaim | None:
-    """Return the claim of this manifest, if it is long enough and was made in this bucket. It covers keys that were added
-    since only with `locks_new_keys`."""
-    claim = manifest.lock
-    if claim is None or not claim.retention.covers(wanted):
+    """Return the lock that the manifest declares, if it covers `wanted` and was set in this bucket; else None. Keys
+    that were added since are locked too only with `locks_new_keys`."""
+    declared = manifest.lock
+    if declared is None or not declared.retention.covers(wanted):
         return None
     shared = shared_versions(store)
-    if claim.shared == _digest(shared) and any(each.id not in NO_IDS for each in shared):
-        return claim
-    # The keys have changed; or the bank was copied into this bucket, with its claims and without its locks. A default
-    # retention of the bucket would have another date.
-    if store.retention(layout.manifest(*manifest.key)) != claim.retention:
+    if declared.shared == _digest(shared) and any(each.id not in NO_IDS for each in shared):
+        return declared
+    # Either the keys have changed, or the bank was copied into this bucket, with its declarations but without its
+    # locks. A default retention of the bucket would have another date.
+    if store.retention(layout.manifest(*manifest.key)) != declared.retention:
         return None
     if locks_new_keys:
-        _lock_shared(store, RequiredKeys(claim.retention), claim.retention, claim.since, claim)
-    return claim
+        _lock_shared(store, RequiredKeys(declared.retention), declared.retention, declared.since, declared)
+    return declared
 
 
 class AttemptLocks:
-    """Locks what one attempt at a backup writes and borrows. Thread-safe."""
+    """Locks the objects that one attempt at a backup writes and reuses. Thread-safe."""
 
     def __init__(
         self,
@@ -424,19 +419,19 @@ class AttemptLocks:
         )
         self._of_base: LockClaim | None = None
         self.writing = Locking(self._store, self._retention)
-        """For chunks, index and manifest."""
+        """The store through which to write chunks, index and manifest."""
         self.lending = Unchanged(self._store)
-        """For finding the objects that need not be stored again."""
+        """The store in which to look up reusable objects."""
 
     def borrow_from(self, base: Manifest) -> None:
-        """Rely on the locks of this backup, if they are long enough."""
+        """Rely on the base's locks for reused objects, if these locks are long enough."""
         self._of_base = reliable_claim(self._store, base, self._retention)
 
     def _is_locked(self, ref: AttemptRef) -> bool:
         return ref == self._ref or (self._of_base is not None and ref.session != self._ref.session)
 
     def has_locked_part(self, key: str) -> bool:
-        """True if the earlier attempt that stored this index part had our lock: it locked the part's objects before."""
+        """Return True if an earlier attempt gave this index part our lock, which proves that its objects have it."""
         return self._store.retention(key) == self._retention
 
     def lock_part(self, entries: Iterable[Entry], sessions: Sequence[SessionRef]) -> None:
@@ -445,7 +440,7 @@ class AttemptLocks:
             extend_objects(self._store, named_objects(entries, sessions, self._is_locked), self._retention)
 
     def claim(self, manifest: Manifest) -> LockClaim:
-        """Lock the rest, after `lock_part` of each part. The manifest must then be written through `writing`."""
+        """After each `lock_part`, lock the rest. Return the declaration for the manifest; store that via `writing`."""
         _lock_index(self._store, manifest, self._retention, self._keys, self._ref.attempt)
         wanted = self._lock.of_shared(self._now())
         wanted = wanted if wanted.covers(self._retention) else self._retention
@@ -454,14 +449,14 @@ class AttemptLocks:
 
 
 def require_enabled(store: ObjectStore) -> None:
-    """Raise Unsupported (BankCannotLock) unless the bucket has object lock; Forbidden if we may not ask."""
+    """Raise Unsupported (BankCannotLock) unless the bucket has Object Lock; Forbidden if we may not query that."""
     if not (isinstance(store, VersionedStore) and store.bucket_lock().is_enabled):
         raise _cannot_lock(store, "S3 Object Lock is not enabled for the bucket, or the store does not support it")
 
 
 def require_locking(store: ObjectStore, site: str, lock: Lock, now: datetime, *, tries: bool = False) -> None:
-    """As `require_enabled`. With `tries`, or if we may not ask, it also tries each request that locks need: some stores
-    accept a lock and forget it."""
+    """Raise Unsupported (BankCannotLock) unless the bucket can lock objects. With `tries`, or if we may not read its
+    configuration, test each request that locking needs: some stores accept a lock and then ignore it."""
     try:
         require_enabled(store)
     except Forbidden:
@@ -471,7 +466,7 @@ def require_locking(store: ObjectStore, site: str, lock: Lock, now: datetime, *,
 
 
 def _try_lock(store: VersionedStore, site: str, lock: Lock, now: datetime) -> None:
-    """Leaves a version of a few bytes, which is locked for two hours."""
+    """Set and extend a lock on a probe object, or raise Unsupported. Leaves a tiny version, locked for two hours."""
     key, hour = layout.probe(site, str(uuid.uuid4())), timedelta(hours=1)
     short, longer = (Retention(lock.mode, now.astimezone(UTC).replace(microsecond=0) + n * hour) for n in (1, 2))
     try:
@@ -492,9 +487,9 @@ def _is_refusal(error: CinderbankError) -> bool:
     return isinstance(error, Forbidden | Unsupported) or error.reason == "BankRefused"
 
 
-def _cannot_lock(store: ObjectStore, why: str) -> Unsupported:
+def _cannot_lock(store: ObjectStore, reason: str) -> Unsupported:
     return Unsupported(
-        f"the bank at {store.where()} cannot lock objects: {why}. Use a bucket that was created with S3 Object Lock,"
+        f"the bank at {store.where()} cannot lock objects: {reason}. Use a bucket that was created with S3 Object Lock,"
         " and credentials with the permissions that `cinderbank bank policy` prints; or remove `lock`",
         reason="BankCannotLock",
     )

@@ -17,7 +17,7 @@ from cinderbank.facts import BackupId
 
 @dataclass(slots=True)
 class AdjacentBackup:
-    """A backup of the same volume. Ask for chunks in ascending order. Memory: one index part."""
+    """A backup of the same volume. Request its chunks in ascending order. Memory: one index part."""
 
     reader: BackupReader
     _entries: Iterator[Entry | None] = field(init=False)
@@ -28,11 +28,11 @@ class AdjacentBackup:
         self._entries = self.reader.entries_left()
 
     def fits(self, geometry: Geometry, index: int) -> bool:
-        """Return True when its chunk of this number covers the same bytes of the volume."""
+        """Return True if chunk `index` covers the same bytes of the volume in this backup as in `geometry`."""
         return self.reader.geometry.byte_range(index) == geometry.byte_range(index)
 
     def at(self, index: int) -> Entry | None:
-        """Return an entry of this backup; None beyond its end, and where its own index is lost."""
+        """Return the entry of chunk `index`; None beyond the backup's end, and where its index is lost."""
         while self._index < index:
             self._at = next(self._entries, None)
             self._index += 1
@@ -40,10 +40,10 @@ class AdjacentBackup:
 
 
 class AdjacentBackups:
-    """The backups of the same volume before and after this one, which show what it contained."""
+    """The backups of the same volume before and after a damaged one, which show what it contained."""
 
     def __init__(self, store: ObjectStore, left: FoundSession, keys: Keyring | None, base_id: BackupId | None) -> None:
-        """Open the neighbours. `base_id` is the backup that this one has borrowed from, if known."""
+        """Open the neighbours of the damaged backup `left`. `base_id` is its base, if known."""
         self._before: AdjacentBackup | None = None
         self._after: AdjacentBackup | None = None
         self.all: list[AdjacentBackup] = []
@@ -77,12 +77,12 @@ class AdjacentBackups:
 
     @property
     def sessions(self) -> list[BackupId]:
-        """The sessions whose chunks they use, newest first."""
+        """The sessions whose chunks the adjacent backups use, newest first."""
         named = (session for each in self.all for session in each.reader.manifest.sessions)
         return sorted({session.backup_id for session in named}, reverse=True)
 
     def lent_by_us(self, index: int) -> tuple[AdjacentBackup, Entry] | None:
-        """Return the entry of the next backup, if it must have borrowed all of that chunk from this one."""
+        """Return the next backup and its entry, if it reused this chunk unchanged from the damaged backup."""
         after = self._after
         entry = None if after is None else after.at(index)
         if after is None or entry is None or entry.is_hole:
@@ -94,21 +94,21 @@ class AdjacentBackups:
         return self._before, None if self._before is None else self._before.at(index)
 
     def at(self, index: int) -> Iterator[tuple[AdjacentBackup, Entry]]:
-        """Yield the entry of each neighbour; holes are skipped."""
+        """Yield each adjacent backup with its entry for chunk `index`; holes are skipped."""
         for each in self.all:
             entry = each.at(index)
             if entry is not None and not entry.is_hole:
                 yield each, entry
 
 
-def _open(store: ObjectStore, left: FoundSession, keys: Keyring | None, backup_id: BackupId) -> AdjacentBackup | None:
-    """Open a neighbour. Deleted ones serve as well: their content was the same."""
-    assert left.volume_id is not None
+def _open(store: ObjectStore, lost: FoundSession, keys: Keyring | None, backup_id: BackupId) -> AdjacentBackup | None:
+    """Open another backup of the volume; None if it is unreadable. A deleted one shows the content just as well."""
+    assert lost.volume_id is not None
     try:
-        read = state.read_manifest(store, left.site, backup_id, left.volume_id, keys)
+        read = state.read_manifest(store, lost.site, backup_id, lost.volume_id, keys)
         if read is None:
             return None
         state.refuse_plain(read[0], keys)
-        return AdjacentBackup(BackupReader(store, left.site, read[0], keys))
+        return AdjacentBackup(BackupReader(store, lost.site, read[0], keys))
     except redundancy.DAMAGE:
         return None

@@ -1,15 +1,15 @@
-"""Recovers what is left of a backup that has lost its seal, its manifest or its index.
+"""Recovers what is left of a backup that has lost its commit record, its manifest or its index.
 
 | lost | how its chunks are found |
 |---|---|
-| the seal | manifest and index list them |
-| the manifest | the index lists them, but not which session stored a borrowed object: that one is found by its hash |
-| the index | its own chunks and patches tell their place in the volume (`bank.salvage.orphan_chunks`); the others are guessed |
+| the commit record | manifest and index list them |
+| the manifest | the index lists them, but not which session stored a reused object: that one is found by its hash |
+| the index | its own chunks and patches state their position (`bank.salvage.orphan_chunks`); the others are guessed |
 
-Without an index, a place without a chunk or patch of this session was either borrowed or all zeros. A later backup that is
-based on this one shows which, unless it has changed that chunk. Otherwise the place is read as it was before this backup,
-and reported as not proven. A plain full chunk of the session itself is not proven either, when no index has its hash. If
-there is a manifest and its content hash matches in the end, everything is proven.
+Without an index, a position without a chunk or patch of this session was either reused or all zeros. A later backup
+that is based on this one shows which, unless it has changed that chunk. Otherwise the position is read as it was before
+this backup, and reported as not proven. A plain full chunk of the session itself is not proven either, when no index
+has its hash. If there is a manifest and its content hash matches in the end, everything is proven.
 """
 
 from __future__ import annotations
@@ -39,8 +39,6 @@ from cinderbank.facts import BackupId
 
 @dataclass(frozen=True, slots=True)
 class Piece:
-    """One chunk of the recovered volume."""
-
     index: int
     read: Callable[[], Buffer] | None = None
     """Returns its bytes after comparing every known hash; raises DataCorrupt. None for zeros."""
@@ -55,15 +53,15 @@ class BackupSalvage:
     pages of listings. Its pieces may be read by many threads."""
 
     def __init__(self, store: ObjectStore, left: FoundSession, keys: Keyring | None) -> None:
-        """Find what is left. Raises DataCorrupt when the chunk size cannot be found, InvalidSpec (BankKeyMissing,
-        BankKeyWrong), and what the store raises."""
+        """Find what remains of the session `left`. Raises DataCorrupt when the chunk size cannot be found, InvalidSpec
+        (BankKeyMissing, BankKeyWrong), and what the store raises."""
         self._store = store
         self._left = left
         self._keys = keys
         self.problems: list[str] = []
         """Messages about lost objects other than chunks."""
         self.doubted: set[int] = set()
-        """Chunks that were read, but that no hash proves: there is none, or that of an index that may be damaged."""
+        """Chunks that were read but not verified: their hash is unknown, or differs in an index that may be damaged."""
         self._seal, self.manifest = self._read_root()
         self._loose = OrphanChunks(store, left.site, keys)
         root = self._seal if self.manifest is None else self.manifest.description
@@ -74,34 +72,34 @@ class BackupSalvage:
         self._lenders = sorted(self._possible_lenders() - {left.backup_id}, reverse=True)
 
     def _read_root(self) -> tuple[Seal | None, Manifest | None]:
-        left, seal = self._left, None
-        if left.volume_id is None:
-            self.problems.append(f"backup {left.backup_id} has no manifest")
+        session, commit = self._left, None
+        if session.volume_id is None:
+            self.problems.append(f"backup {session.backup_id} has no manifest")
             return None, None
-        key = SealKey(left.site, left.backup_id, left.volume_id)
+        key = SealKey(session.site, session.backup_id, session.volume_id)
         try:
             if (found := state.read_ok_seal(self._store, *key)) is None:
                 raise DataCorrupt(f"backup {key.backup_id} has no commit record")
-            seal = found.seal
+            commit = found.seal
         except (DataCorrupt, Unsupported) as error:
             self.problems.append(error.message)
-        digest = None if seal is None else seal.manifest_digest
+        digest = None if commit is None else commit.manifest_digest
         try:
             read = state.read_manifest(self._store, *key, self._keys, sealed_digest=digest)
             if read is None:
                 raise DataCorrupt(f"backup {key.backup_id} has no manifest")
         except (DataCorrupt, Unsupported) as error:
             self.problems.append(error.message)
-            return seal, None
+            return commit, None
         state.refuse_plain(read[0], self._keys)
-        return seal, read[0]
+        return commit, read[0]
 
     def _possible_lenders(self) -> set[BackupId]:
         if self.manifest is not None:
             return {each.backup_id for each in self.manifest.sessions}
         site, volume_id = self._left.site, self._left.volume_id
-        rolls = () if volume_id is None else read_rolls(self._store, site, volume_id)
-        return self._neighbours.stored.union(self._neighbours.sessions, *(roll.over for _, roll in rolls))
+        records = () if volume_id is None else read_rolls(self._store, site, volume_id)
+        return self._neighbours.stored.union(self._neighbours.sessions, *(record.over for _, record in records))
 
     def _geometry(self) -> Geometry:
         if self.manifest is not None:
@@ -142,8 +140,8 @@ class BackupSalvage:
                 yield Piece(index, partial(reader.read_chunk, entry)) if reader else self._without_sessions(entry)
 
     def _without_sessions(self, wanted: Entry) -> Piece:
-        """Find the chunk of an entry by its last object. The lost manifest said which session stored a borrowed one;
-        another backup that has the same bytes there says it, too."""
+        """Find the chunk of an index entry without the manifest, which named the session of each reused object. Use an
+        adjacent backup with the same hash there, or look for the entry's last object in all possible sessions."""
         index, site, is_pack = wanted.index, self._left.site, bool(wanted.packs)
         session, attempt, number, stored_bytes = (
             wanted.packs[-1] if is_pack else (wanted.session, wanted.attempt, index, wanted.stored_bytes)
@@ -151,22 +149,23 @@ class BackupSalvage:
         if session == 0:
             own = [Found(ref, number, is_pack) for ref in self._loose.attempts(self._left.backup_id)]
             own.sort(key=lambda each: each.ref.attempt != attempt)
-            # An own patch proves itself, whereas the entry may be damaged.
+            # The session's own patch carries its hash, whereas the entry may be damaged.
             return Piece(index, partial(self._read, own, index, b"" if is_pack else wanted.hash))
         for neighbour, entry in self._neighbours.at(index):
             if entry.hash == wanted.hash and neighbour.fits(self.geometry, index):
                 return Piece(index, partial(neighbour.reader.read_chunk, entry))
-        places = (Found(AttemptRef(site, each, attempt), number, is_pack) for each in self._lenders)
-        found = [each for each in places if self._loose.size_of(each) == stored_bytes]
+        candidates = (Found(AttemptRef(site, each, attempt), number, is_pack) for each in self._lenders)
+        found = [each for each in candidates if self._loose.size_of(each) == stored_bytes]
         if not found:
             return Piece(index, is_lost=True)
         read = partial(self._read, found, index, wanted.hash)
         return Piece(index, read, is_unproven=self._keys is not None and not is_pack)
 
     def _without_entry(self, index: int) -> Piece:
-        lent = self._neighbours.lent_by_us(index)
-        if lent is not None and lent[0].fits(self.geometry, index):
-            return Piece(index, partial(lent[0].reader.read_chunk, lent[1]))
+        """Recover a chunk whose index entry is lost: from the next backup, own objects, or else an earlier backup."""
+        reused = self._neighbours.lent_by_us(index)
+        if reused is not None and reused[0].fits(self.geometry, index):
+            return Piece(index, partial(reused[0].reader.read_chunk, reused[1]))
         own = self._loose.at(self._left.backup_id, index)
         if not own:
             return Piece(index, self._as_before(index), is_unproven=True)
@@ -174,8 +173,8 @@ class BackupSalvage:
         return Piece(index, partial(self._read, own, index), is_unproven=is_plain and not own[0].is_pack)
 
     def _as_before(self, index: int) -> Callable[[], Buffer] | None:
-        """Return what reads the newest earlier state of a chunk; None for zeros. Backups after the neighbour are deleted or
-        damaged, but what is left of them is newer."""
+        """Return a function that reads the chunk as it was before this backup; None for zeros. Backups between the
+        previous readable one and this one are deleted or damaged, but their objects are newer, so they come first."""
         neighbour, entry = self._neighbours.before(index)
         since = "" if neighbour is None else neighbour.reader.manifest.description.backup_id
         for session in () if since == self._base_id else self._lenders:
@@ -189,24 +188,25 @@ class BackupSalvage:
             return None
         return partial(neighbour.reader.read_chunk, entry)
 
-    def _read(self, places: Sequence[Found], index: int, wanted: bytes = b"") -> Buffer:
-        """Return the first of these that is intact, and matches the `wanted` hash if there is one: all attempts have read
-        the same snapshot. The hash of an encrypted full chunk cannot be compared: its key was named in the manifest."""
+    def _read(self, candidates: Sequence[Found], index: int, wanted: bytes = b"") -> Buffer:
+        """Read the first candidate that encryption or a hash verifies; all attempts have read the same snapshot.
+        Failing that, return unverified bytes and add the chunk to `doubted`, or raise DataCorrupt. The hash of an
+        encrypted full chunk cannot be compared with `wanted`, because only the manifest named its hash key."""
         problem = ""
-        doubted: Buffer | None = None
-        for found in places:
+        unverified: Buffer | None = None
+        for found in candidates:
             try:
                 if found.is_pack:
                     return self._loose.read_patched(found, index, self.geometry, wanted)
                 plain, is_authentic = self._loose.read_full(found, self.geometry.chunk_length(index))
                 if is_authentic or chunk.digest(plain) == wanted:
                     return plain
-                doubted = doubted or plain
+                unverified = unverified or plain
             except UNREADABLE as error:
                 problem = problem or error.message
-        if doubted is not None:
+        if unverified is not None:
             self.doubted.add(index)
-            return doubted
+            return unverified
         raise DataCorrupt(
             f"backup {self._left.backup_id}: chunk {index} (bytes {self.geometry.byte_range(index)}) cannot be"
             f" restored: {problem or 'its objects are missing'}"

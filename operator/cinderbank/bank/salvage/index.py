@@ -31,11 +31,8 @@ MAX_PART_BYTES = MAX_PART_ENTRIES * ENTRY_BYTES
 
 
 class IndexSalvage:
-    """Reads the index of a backup whose manifest is lost, so without the hashes of its parts.
-
-    The encryption authenticates an encrypted part; in a plain one each entry is checked by itself, and each chunk by
-    its entry. Memory: one part.
-    """
+    """Reads an index without the hashes of its parts, which were in the lost manifest. Encryption authenticates an
+    encrypted part; in a plain one each entry is checked by itself, and each chunk by its entry. Memory: one part."""
 
     def __init__(self, store: ObjectStore, left: FoundSession, keys: Keyring | None) -> None:
         self._store = store
@@ -58,10 +55,10 @@ class IndexSalvage:
         """Return the number of entries of each part, from its header."""
         found = {}
         for number, names in self._parts.items():
-            for place in redundancy.both(*names):
+            for copy_key in redundancy.both(*names):
                 with suppress(DataCorrupt, Unsupported):
-                    body = self._store.get(place, max_object_bytes(MAX_PART_BYTES))
-                    header = Header.parse(body or b"", place)
+                    body = self._store.get(copy_key, max_object_bytes(MAX_PART_BYTES))
+                    header = Header.parse(body or b"", copy_key)
                     self._is_wide = header.holds is Holds.WIDE_ENTRIES
                     found[number] = header.plain_bytes // _entry_bytes(header)
                     break
@@ -76,17 +73,17 @@ class IndexSalvage:
         return last * part_entries + lengths.get(last, 0), part_entries
 
     def entries(self, geometry: Geometry) -> Iterator[Entry | None]:
-        """Yield all entries in order; None for each entry of a part that cannot be read. For a borrowed object only the
-        manifest said which session stored it: its `session` is not 0, and means nothing else."""
+        """Yield all entries in order; None for an unreadable one. Without the manifest, a `session` other than 0 means
+        only that the object was reused, and does not identify who stored it."""
         for number in range(geometry.part_count):
             yield from self._part(geometry, number) or [None] * geometry.part_length(number)
 
     def _part(self, geometry: Geometry, number: int) -> list[Entry | None]:
         """Return the entries of one part; empty when all of its objects are damaged."""
         for name in self._parts.get(number, ()):
-            for place in redundancy.both(name):
+            for copy_key in redundancy.both(name):
                 try:
-                    body = self._store.get(place, max_object_bytes(MAX_PART_BYTES))
+                    body = self._store.get(copy_key, max_object_bytes(MAX_PART_BYTES))
                     if body is not None:
                         header = Header.parse(body, name)
                         width, envelope = _entry_bytes(header), envelope_of(header, self._keys)
@@ -106,11 +103,11 @@ def _entries(plain: Buffer, width: int, geometry: Geometry, number: int, name: s
     """Parse the entries of a part; a damaged entry is None and does not affect the others."""
     first = number * geometry.part_entries
     found: list[Entry | None] = [None] * geometry.part_length(number)
-    # Any size of a block selects the wide form.
+    # Any nonzero block size selects the wide entry format.
     form = replace(geometry, part_entries=1, block_bytes=geometry.chunk_bytes // FEWEST_BLOCKS * (width > ENTRY_BYTES))
     body = bytearray(plain[: len(plain) - len(plain) % width])
     if form.block_bytes:
-        # The numbers of block hashes follow the size of the volume, which may be a guess here.
+        # The numbers of block hashes depend on the size of the volume, which may be a guess here.
         rows = index.columns(body, width)
         rows["pack"] = rows["reserved"] = 0
     for position in range(min(len(found), len(body) // width)):

@@ -1,7 +1,6 @@
-"""Finds a session by its id and any object that is left of it, to salvage or delete it.
+"""Finds a session by its ID and any object that remains of it, to salvage or delete it.
 
-That costs some LISTs for each volume of the site, and a GET for each of its rolls: this is for commands, not for the
-operator.
+That costs some LISTs for each volume of the site and a GET for each deletion record, so the operator does not use it.
 """
 
 from __future__ import annotations
@@ -36,8 +35,8 @@ def find_traces(store: ObjectStore, site: str, backup_id: BackupId) -> FoundSess
     """Return what one site has of a session; None when it has nothing. Damaged objects count too. Reads only."""
     volumes: list[VolumeId] = []
     found: list[str] = []
-    for word, volume_id in _told(store, site, backup_id):
-        found += [] if word in found else [word]
+    for kind, volume_id in _told(store, site, backup_id):
+        found += [] if kind in found else [kind]
         volumes += [] if volume_id is None else [volume_id]
     if not found:
         return None
@@ -45,36 +44,36 @@ def find_traces(store: ObjectStore, site: str, backup_id: BackupId) -> FoundSess
 
 
 def _told(store: ObjectStore, site: str, backup_id: BackupId) -> Iterator[tuple[str, VolumeId | None]]:
+    """Yield a description of each remaining object of a session, with the volume that it names, if any."""
     for row in redundancy.list_both(store, layout.seal_prefix(site, backup_id)):
         if (key := layout.parse_seal(layout.first(row.key))) is not None:
             yield "a seal", key.volume_id
     for name, volume_id in state.backup_objects(store, site, backup_id):
-        word = "stamps" if layout.parse_stamps(name) else "a manifest" if name.endswith("/manifest") else "an index"
-        yield word, volume_id
-    for word, read in (("tomb", state.read_tomb), ("intent", state.read_intent)):
+        kind = "stamps" if layout.parse_stamps(name) else "a manifest" if name.endswith("/manifest") else "an index"
+        yield kind, volume_id
+    for kind, read in (("tomb", state.read_tomb), ("intent", state.read_intent)):
         try:
-            mark = read(store, site, backup_id)
-            if mark is not None:
-                yield f"the {word}", mark.volume_id
+            marker = read(store, site, backup_id)
+            if marker is not None:
+                yield f"the {kind}", marker.volume_id
         except DataCorrupt:
-            yield f"a damaged {word}", None
-    for name, roll in read_rolls(store, site):
+            yield f"a damaged {kind}", None
+    for name, record in read_rolls(store, site):
         key = layout.parse_roll(name)
-        if key is not None and backup_id in roll.over | roll.live:
+        if key is not None and backup_id in record.over | record.live:
             yield "a line in a roll", key.volume_id
-    for word, prefix in (
+    for kind, prefix in (
         ("chunks", layout.session_chunks_prefix(site, backup_id)),
         ("a journal", layout.journal_prefix(site, backup_id)),
     ):
         if not is_empty(store, prefix):
-            yield word, None
+            yield kind, None
 
 
 def find_traces_anywhere(store: ObjectStore, backup_id: BackupId, site: str | None) -> FoundSession:
-    """As `find_traces`, for the only site that has something of the session. Raises SourceGone: BackupNotFound,
-    BackupAmbiguous."""
+    """Find a session at `site`, or at the only site that has it. Raises SourceGone: BackupNotFound, BackupAmbiguous."""
     sites = [site] if site is not None else list(state.sites(store))
-    found = [each for of in sites if (each := find_traces(store, of, backup_id)) is not None]
+    found = [each for name in sites if (each := find_traces(store, name, backup_id)) is not None]
     if not found:
         raise SourceGone(
             f"the bank at {store.where()} holds no objects of backup"
@@ -94,58 +93,58 @@ def begin_deletion(store: ObjectStore, left: FoundSession, keys: Keyring | None)
     """Write a tombstone that names the volume, so that the session can be deleted like any backup. Returns the volume.
 
     Returns None when no backup of this site uses its chunks: then the session can be discarded. Idempotent. Raises
-    Conflict (NeededPerhaps), with the way out, while a backup that may need them cannot be read.
+    Conflict (NeededPerhaps), with the remedy, while a backup that may need them cannot be read.
     """
     volume_id = left.volume_id or volume_by_borrowers(store, left, keys)
     if volume_id is None:
         return None
-    tomb = None
+    tombstone = None
     with suppress(DataCorrupt):
-        tomb = state.read_tomb(store, left.site, left.backup_id)
-    if tomb is None or tomb.volume_id is None:
+        tombstone = state.read_tomb(store, left.site, left.backup_id)
+    if tombstone is None or tombstone.volume_id is None:
         store.put(layout.tomb(left.site, left.backup_id), Tombstone(volume_id, Cause.DELETING).dump())
     return volume_id
 
 
 def volume_by_borrowers(store: ObjectStore, left: FoundSession, keys: Keyring | None) -> VolumeId | None:
-    """Return the volume of a backup that names this session's chunks; None when there is no such backup. Raises
-    Conflict (NeededPerhaps) when there is none, but some backups cannot be read."""
+    """Return the volume of a backup that reuses chunks of the session `left`; None if there is none. Raises
+    Conflict (NeededPerhaps) if none is found, but some backups cannot be read."""
     wanted = SessionRef(left.site, left.backup_id)
-    seen: set[SealKey] = set()
-    unsure: tuple[BackupId, str] | None = None
+    visited: set[SealKey] = set()
+    unreadable: tuple[BackupId, str] | None = None
     for row in redundancy.list_both(store, layout.backups_prefix(left.site)):
-        known = layout.parse_backup_object(layout.first(row.key))
-        if known is None or known.backup in seen:
+        parsed = layout.parse_backup_object(layout.first(row.key))
+        if parsed is None or parsed.backup in visited:
             continue
-        key = known.backup
-        seen.add(key)
+        key = parsed.backup
+        visited.add(key)
         if key.backup_id == left.backup_id:
             continue
-        why = "its manifest is lost"
+        reason = "its manifest is lost"
         try:
             read = state.read_manifest(store, *key, keys)
             if read is not None and wanted in read[0].sessions:
                 return key.volume_id
         except redundancy.DAMAGE as error:
-            read, why = None, error.message
+            read, reason = None, error.message
         if read is None:
-            unsure = unsure or (key.backup_id, why)
-    for row in store.list_keys(layout.folder(left.site, "seals")) if unsure is None else ():
-        seal = layout.parse_seal(row.key)
+            unreadable = unreadable or (key.backup_id, reason)
+    for row in store.list_keys(layout.folder(left.site, "seals")) if unreadable is None else ():
+        commit_key = layout.parse_seal(row.key)
         if (
-            seal is not None
-            and seal not in seen
-            and not state.has_tomb(store, *seal.session)
-            and state.is_sealed_ok(store, seal)
+            commit_key is not None
+            and commit_key not in visited
+            and not state.has_tomb(store, *commit_key.session)
+            and state.is_sealed_ok(store, commit_key)
         ):
-            unsure = seal.backup_id, "its manifest is lost"
+            unreadable = commit_key.backup_id, "its manifest is lost"
             break
-    if unsure is None:
+    if unreadable is None:
         return None
-    backup_id, why = unsure
+    backup_id, reason = unreadable
     raise Conflict(
         f"the volume of session {left.backup_id} is not known, so any backup of site {left.site} may need its"
-        f" chunks, and backup {backup_id} cannot be read: {why}. `cinderbank bank repair --run` repairs it, or"
+        f" chunks, and backup {backup_id} cannot be read: {reason}. `cinderbank bank repair --run` repairs it, or"
         f" `cinderbank bank delete {backup_id} --site {left.site} --yes` deletes it; then delete {left.backup_id} again",
         reason="NeededPerhaps",
     )

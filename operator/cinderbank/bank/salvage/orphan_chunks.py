@@ -1,7 +1,7 @@
 """Finds and reads the objects below `chunks/` that no index describes any more.
 
-The header of each tells whether it is a full chunk, a pack or block hashes. The key of a full chunk tells its place. A
-patch tells its place, the objects below it, and the hash of the result.
+The header of each shows whether it is a full chunk, a pack or block hashes. The key of a full chunk gives its position
+in the volume. A patch states its position, the objects below it, and the hash of the result.
 """
 
 from __future__ import annotations
@@ -28,14 +28,13 @@ from cinderbank.errors import DataCorrupt, Unsupported
 from cinderbank.facts import BackupId
 
 LOOKED_AT_CHUNKS = 16
-"""The number of objects that are looked at to find the chunk size: only the last chunk of a volume may be short."""
+"""The number of objects that are sampled to find the chunk size: only the last chunk of a volume may be short."""
 PEEKS_AT_ONCE = 16
 UNREADABLE = (DataCorrupt, Unsupported)
 
 
 def envelope_of(header: Header, keys: Keyring | None) -> Envelope:
-    """Return a decoder that fits the header of an object. In an encrypted bank plain objects are accepted only where
-    that is allowed."""
+    """Return a decoder for an object with this header. With `keys`, a plain object needs `accepts_plain`."""
     if header.encryption == chunk.ENCRYPTION_NONE and (keys is None or keys.accepts_plain):
         return Envelope()
     return Envelope(None if keys is None else keys.reading())
@@ -55,8 +54,8 @@ class Found:
 
 
 class OrphanChunks:
-    """The objects of one site. The `read` methods are thread-safe; call the others from one thread, in the order of the
-    volume. Memory: some packs, and pages of listings. All methods raise outages."""
+    """Finds and reads the chunk objects of one site. The `read` methods are thread-safe; call the others from one
+    thread, in volume order. Memory: some packs, and pages of listings. Outages of the store propagate."""
 
     def __init__(self, store: ObjectStore, site: str, keys: Keyring | None) -> None:
         self._store = store
@@ -66,7 +65,7 @@ class OrphanChunks:
         self._pack = lru_cache(HELD_PACKS)(self._fetch_pack)
         self._attempts: dict[BackupId, list[AttemptRef]] = {}
         self._groups: dict[BackupId, tuple[int, dict[int, list[Found]]]] = {}
-        """For each session the group that was looked at last, and what it has for each chunk there."""
+        """For each session, the start of the group that was scanned last, and the objects of each chunk in it."""
 
     def attempts(self, session: BackupId) -> list[AttemptRef]:
         """Return the attempts that have objects, newest first."""
@@ -87,8 +86,8 @@ class OrphanChunks:
         return sorted(self._groups[session][1].get(index, ()), key=lambda each: not each.is_pack)
 
     def _group(self, session: BackupId, first: int) -> dict[int, list[Found]]:
-        places = (Found(ref, first + at) for ref in self.attempts(session) for at in range(GROUP_CHUNKS))
-        sizes = {each: size for each in places if (size := self.size_of(each)) is not None}
+        candidates = (Found(ref, first + at) for ref in self.attempts(session) for at in range(GROUP_CHUNKS))
+        sizes = {each: size for each in candidates if (size := self.size_of(each)) is not None}
         chunks: dict[int, list[Found]] = {}
         for each, header in zip(sizes, for_each(self._header, sizes.items(), PEEKS_AT_ONCE), strict=True):
             holds = Holds.BY_KEY if header is None else header.holds
@@ -112,7 +111,7 @@ class OrphanChunks:
         return None if size_bytes is None else self._header((found, size_bytes))
 
     def chunk_bytes(self, session: BackupId, usual_bytes: int) -> int:
-        """Return the chunk size of a session. `usual_bytes` (0 if unknown) counts if its objects do not tell."""
+        """Infer a session's chunk size from its objects. `usual_bytes` (0 if unknown) helps if there are too few."""
         lengths: dict[int, int] = {}
         rows = state.session_chunks(self._store, SessionRef(self._site, session))
         for attempt, number, row in islice(rows, LOOKED_AT_CHUNKS):
@@ -151,15 +150,15 @@ class OrphanChunks:
         return None
 
     def read_full(self, found: Found, length: int) -> tuple[Buffer, bool]:
-        """Return the bytes of a full chunk, and whether encryption authenticates them. Raises UNREADABLE."""
+        """Return the bytes of a full chunk, and whether encryption authenticates them. Raises `DECODE_ERRORS`."""
         body = self._get(found.key, length)
         header = Header.parse(body, found.key)
         plain = envelope_of(header, self._keys).decode(body, length, found.key)
         return plain, header.encryption != chunk.ENCRYPTION_NONE
 
     def read_patched(self, pack: Found, index: int, geometry: Geometry, wanted: bytes = b"") -> Buffer:
-        """Return a chunk after its patch in this pack, which must state the `wanted` hash if one is given. The bytes are
-        proven: by that hash, or by the encryption of each object, which binds it to its key. Raises UNREADABLE."""
+        """Return a chunk after its patch in this pack, which must state the `wanted` hash if one is given. The bytes
+        are verified by that hash, or by encryption, which binds each object to its key. Raises `DECODE_ERRORS`."""
         last = self._patch(pack, index)
         if wanted not in (b"", last.hash) or last.chunk_bytes != geometry.chunk_bytes:
             raise DataCorrupt(f"{pack.key} has another patch of chunk {index}")
@@ -188,8 +187,8 @@ class OrphanChunks:
         body = self._get(key, chunk.MAX_CHUNK_BYTES)
         return decode_pack(envelope_of(Header.parse(body, key), self._keys), body, chunk.MAX_CHUNK_BYTES, key)
 
-    def _get(self, key: str, most_bytes: int) -> bytes:
-        body = self._store.get(key, max_object_bytes(most_bytes))
+    def _get(self, key: str, max_plain_bytes: int) -> bytes:
+        body = self._store.get(key, max_object_bytes(max_plain_bytes))
         if body is None:
             raise DataCorrupt(f"{key} is missing")
         return body

@@ -1,15 +1,13 @@
 """Decides how many requests and chunks are in flight to a store. Pure functions; `bank.store.parallel` acts on them.
 
-Beside the store a few chunks keep CPU, device and Glance busy. At a distance a chunk spends most of its time in a request,
-so such a chunk does not count against these few, as far as all of this allows:
+With a nearby object store, a few chunks keep CPU, device and Glance busy. With a distant one, a chunk spends most of
+its time in a request, so extra chunks are allowed within these limits (docs/adr/0036-requests-in-flight.md):
 
-    distance    a store that answers at once gets no more requests, however slow it is
-    the line    no more bytes are in flight than it has shown to carry in LATE_SECONDS
+    latency     a store with a short round trip gets no extra requests, however low its throughput is
+    throughput  no more bytes are in flight than the connection has been measured to carry in `MAX_DRAIN_SECONDS`
     the store   SlowDown halves the requests
     the user    concurrentRequests and the bandwidth
-    memory      `most_chunks`
-
-docs/adr/0036-requests-in-flight.md has the reasons.
+    memory      `max_chunks_in_memory`
 """
 
 from __future__ import annotations
@@ -19,26 +17,26 @@ from math import exp, inf
 from typing import NamedTuple
 
 IN_FLIGHT_BYTES = 24 << 20
-"""What may be sent at once over a line of which nothing is known."""
+"""The amount that may always be sent at once, even before the throughput has been measured."""
 ROOM_BYTES = 192 << 20
-"""The memory of a job for chunks and packs, in all their forms. malloc keeps up to half as much again between them."""
+"""A job's memory for chunks and packs, in all their forms. Fragmentation in malloc adds up to 50 %."""
 MOST_CHUNKS = 64
-"""Each has a thread and a connection."""
+"""Each chunk in flight needs a thread and a connection."""
 MOST_REQUESTS = 96
-"""Those of chunks, and beside them those of packs and listings."""
+"""Covers the requests for chunks, plus those for packs and listings."""
 
 NEAR_SECONDS = 0.010
-"""The time of a small request within a data centre."""
+"""The round-trip time of a small request within a data centre."""
 CONNECTION_BYTES = 1 << 20
 """What one connection is expected to carry in a round trip."""
 FASTEST_BYTES_PER_SECOND = 1 << 30
 """No job is faster."""
 LATE_SECONDS = 30.0
-"""Requests that share a line all end late. This is far below the default of timeouts.noProgress."""
+"""Requests that share a link all finish late, so this is far below the default of timeouts.noProgress."""
 RATE_MEMORY_SECONDS = 60.0
 USE_MEMORY_SECONDS = 5.0
 SPARE = 1.5
-"""Room for each request of the recent mean: answers come in bursts, and out of order."""
+"""Extra chunks for each request of the recent mean, because responses arrive in bursts and out of order."""
 
 FEWEST = 2
 RECOVERY_SECONDS = 5.0
@@ -46,27 +44,27 @@ RECOVERY_SECONDS = 5.0
 
 
 class ConcurrencyState(NamedTuple):
-    """What is known about the line to one store."""
+    """The request limits and measurements for one store. The functions of this module take it as `pace`."""
 
     most: int
     allowed: int
-    """The number of requests at once: `most`, and fewer after SlowDown."""
+    """The current limit of concurrent requests: the maximum `most`, or fewer after SlowDown."""
     wanted_bytes_per_second: int
     running: int = 0
     sending_bytes: int = 0
     mean_running: float = 0.0
     round_trip_seconds: float = inf
-    """The fastest answer so far. Every job begins with small requests."""
+    """The fastest response so far. It measures latency, because every job begins with small requests."""
     carried_bytes: float = 0.0
     busy_seconds: float = 0.0
-    """The time in which `carried_bytes` were moved. Both fade."""
+    """The time in which `carried_bytes` were transferred. Both decay exponentially."""
     at: float = -inf
     halved_at: float = -inf
     grown_at: float = -inf
 
 
 def unknown(most: int | None = None, bandwidth_bytes_per_second: int | None = None) -> ConcurrencyState:
-    """Return the pace before the first request, given the user's limits."""
+    """Return the state before the first request, given the user's limits of requests (`most`) and bandwidth."""
     # Four times the bandwidth, as a connection may carry less than expected.
     wanted = min(FASTEST_BYTES_PER_SECOND, 4 * (bandwidth_bytes_per_second or FASTEST_BYTES_PER_SECOND))
     return ConcurrencyState(most or MOST_REQUESTS, most or MOST_REQUESTS, wanted)
@@ -82,7 +80,7 @@ def began(pace: ConcurrencyState, now: float, sent_bytes: int) -> ConcurrencySta
 
 
 def ended(pace: ConcurrencyState, now: float, sent_bytes: int) -> ConcurrencyState:
-    """A request has ended, with or without an answer."""
+    """Return the state after a request has succeeded or failed. Raise the limit once in each recovery period."""
     pace = _aged(pace, now)._replace(running=pace.running - 1, sending_bytes=pace.sending_bytes - sent_bytes)
     if now - max(pace.halved_at, pace.grown_at) < RECOVERY_SECONDS:
         return pace
@@ -90,17 +88,17 @@ def ended(pace: ConcurrencyState, now: float, sent_bytes: int) -> ConcurrencySta
 
 
 def answered(pace: ConcurrencyState, seconds: float, moved_bytes: int) -> ConcurrencyState:
-    """A request has succeeded. A failure says nothing about the line: it may come from a proxy nearby."""
+    """Return the state with a successful request measured. Failures do not count: a nearby proxy may send them."""
     return pace._replace(
         round_trip_seconds=min(pace.round_trip_seconds, seconds), carried_bytes=pace.carried_bytes + moved_bytes
     )
 
 
 def refused(pace: ConcurrencyState, now: float, began_at: float, at_once: int) -> ConcurrencyState:
-    """The store has answered SlowDown to one of `at_once` requests.
+    """Return the state with a halved limit, after a SlowDown response to one of `at_once` concurrent requests.
 
-    Those that were sent before the last halving do not halve again. But a retry does, so the five tries of one request
-    are enough to get from MOST_CHUNKS to four.
+    A request that began before the last halving does not halve the limit again. Its retry does, so the five tries of
+    one request are enough to get from `MAX_POOL_CHUNKS` to four.
     """
     if began_at < pace.halved_at:
         return pace
@@ -108,34 +106,37 @@ def refused(pace: ConcurrencyState, now: float, began_at: float, at_once: int) -
 
 
 def most_chunks(chunk_bytes: int, reserved_bytes: int) -> int:
-    """Return how many chunks fit into a job's memory, beside `reserved_bytes` for packs and for computing."""
+    """Return how many chunks fit into a job's memory, in addition to `reserved_bytes` for packs and for computing."""
     return max(1, min(MOST_CHUNKS, (ROOM_BYTES - reserved_bytes) // chunk_bytes))
 
 
 def chunks_in_flight(paces: Iterable[ConcurrencyState], chunk_bytes: int, least: int, most: int) -> int:
-    """Return how many chunks may be in flight now, to and from these stores. `least` are enough beside a store."""
+    """Return how many chunks may be in flight for these stores' states: `least` if all are nearby, up to `most`."""
     return max(least, min(most, least + sum(_travelling(each, chunk_bytes, least) for each in paces)))
 
 
-def _travelling(pace: ConcurrencyState, chunk_bytes: int, least: int) -> int:
-    if pace.round_trip_seconds == inf:
+def _travelling(state: ConcurrencyState, chunk_bytes: int, min_chunks: int) -> int:
+    """Return how many chunks beyond `min_chunks` may be in flight to hide the latency of this store."""
+    if state.round_trip_seconds == inf:
         return 0
-    chunk_seconds = (pace.round_trip_seconds - NEAR_SECONDS) * (1 + chunk_bytes / CONNECTION_BYTES)
-    by_distance = chunk_seconds * pace.wanted_bytes_per_second / chunk_bytes
-    by_line = _safe_bytes(pace) / chunk_bytes - least
-    # Each new request makes room for the next, unless half of `least` already wait for something else.
-    by_use = max(pace.running - least // 2, SPARE * pace.mean_running)
-    return max(0, int(min(by_distance, by_line, by_use, pace.allowed)))
+    chunk_seconds = (state.round_trip_seconds - NEAR_SECONDS) * (1 + chunk_bytes / CONNECTION_BYTES)
+    by_latency = chunk_seconds * state.wanted_bytes_per_second / chunk_bytes
+    by_throughput = _safe_bytes(state) / chunk_bytes - min_chunks
+    # Each new request allows another, unless half of `min_chunks` already wait for something other than the store.
+    by_use = max(state.running - min_chunks // 2, SPARE * state.mean_running)
+    return max(0, int(min(by_latency, by_throughput, by_use, state.allowed)))
 
 
-def _safe_bytes(pace: ConcurrencyState) -> float:
-    return max(IN_FLIGHT_BYTES, LATE_SECONDS * pace.carried_bytes / pace.busy_seconds if pace.busy_seconds else 0)
+def _safe_bytes(state: ConcurrencyState) -> float:
+    return max(IN_FLIGHT_BYTES, LATE_SECONDS * state.carried_bytes / state.busy_seconds if state.busy_seconds else 0)
 
 
-def _aged(pace: ConcurrencyState, now: float) -> ConcurrencyState:
-    seconds = now - pace.at
-    mean = pace.running + (pace.mean_running - pace.running) * exp(-seconds / USE_MEMORY_SECONDS)
-    # An idle line has not become slower.
-    kept = exp(-seconds / RATE_MEMORY_SECONDS) if pace.running else 1.0
-    busy_seconds = pace.busy_seconds * kept + RATE_MEMORY_SECONDS * (1 - kept)
-    return pace._replace(at=now, mean_running=mean, carried_bytes=pace.carried_bytes * kept, busy_seconds=busy_seconds)
+def _aged(state: ConcurrencyState, now: float) -> ConcurrencyState:
+    seconds = now - state.at
+    mean = state.running + (state.mean_running - state.running) * exp(-seconds / USE_MEMORY_SECONDS)
+    # The measured throughput does not decay while the connection is idle.
+    decay = exp(-seconds / RATE_MEMORY_SECONDS) if state.running else 1.0
+    busy_seconds = state.busy_seconds * decay + RATE_MEMORY_SECONDS * (1 - decay)
+    return state._replace(
+        at=now, mean_running=mean, carried_bytes=state.carried_bytes * decay, busy_seconds=busy_seconds
+    )

@@ -1,15 +1,14 @@
 """The interface to the object store that holds a bank, and helpers for its clock, time limits and parallel requests.
 
-Keys are relative to the bank; the implementation adds bucket and prefix. The store MUST be linearizable per key, and a
-LIST MUST show every PUT that ended before the LIST began. Every method MAY raise what `ports.Bank` names. The
+Keys are relative to the bank; the implementation adds bucket and prefix. The store must be linearizable per key, and a
+LIST must show every PUT that ended before the LIST began. Every method may raise what `ports.Bank` names. The
 implementation retries failed requests itself; the bank never does. Every method is idempotent.
 
-An object counts as absent, and a listing as complete, only when the store itself says so. For anything that only looks
-like it (an empty 404, the page of a proxy, half a listing) the implementation MUST raise Unavailable: deletions rely on
-it.
+An object counts as absent, and a listing as complete, only when the store itself confirms it. For anything that only
+looks like it (an empty 404, the page of a proxy, half a listing) the implementation must raise Unavailable: deletions
+rely on it.
 
-The age of an object is measured by the clock of the store, so that a site whose clock is wrong ends no session too
-early.
+The age of an object is measured by the clock of the store, so that a site's wrong clock ends no session too early.
 """
 
 from __future__ import annotations
@@ -35,9 +34,8 @@ Buffer = bytes | bytearray | memoryview
 Body = Buffer | tuple[Buffer, ...]
 """The content of one object: its bytes, or pieces that follow one another."""
 MAX_CONTROL_BYTES = 64 * 1024
-"""The maximum size of an intent, a seal, a tombstone and bank.json; a larger object was not written by us."""
+"""The maximum size of a valid intent, commit record, tombstone or bank.json."""
 BATCH_KEYS = 1000
-"""The maximum number of keys in one delete request."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,7 +47,7 @@ class Listed:
     is_prefix: bool = False
     last_modified: datetime | None = field(default=None, compare=False)
     """When the object was last written, by the store's own clock (timezone-aware). None for a prefix, or when the store
-    does not say. Use it for ages only, never for order."""
+    does not report it. Use it for ages only, never for order."""
     storage_class: str = field(default="", compare=False)
     """As the store names it; empty when it does not."""
 
@@ -84,8 +82,8 @@ ARCHIVED_REASON = "BankObjectArchived"
 
 
 class DataWithheld(DataCorrupt):
-    """The data is not damaged, and can be read again once somebody has brought back its key, or the object from an archive.
-    Until then it is treated as damaged data, but no message suggests to delete it."""
+    """The data is intact, but unreadable until its key is available or the object is restored from an archive. It is
+    treated as damaged meanwhile, but no message suggests deleting it."""
 
 
 class ObjectStore(Protocol):
@@ -102,14 +100,13 @@ class ObjectStore(Protocol):
         """Return the size of the object in bytes, or None when it is absent."""
 
     def put(self, key: str, body: Body, if_absent: bool = False) -> bool:
-        """Store the object atomically. Raises StoreFull when there is no room. Returns False when `if_absent` is set
-        and the object exists: this very call may have written it, when a retry sent it twice, so the caller MUST read
-        and compare before it decides anything. A store that does not support the condition overwrites the object, and
-        True is returned."""
+        """Store the object atomically. Raises StoreFull when there is no free space. Returns False when `if_absent` is
+        set and the object exists: this very call may have written it, when a retry sent it twice, so the caller must
+        read and compare before it decides anything. A store that does not support the condition overwrites the object,
+        and True is returned."""
 
     def delete_many(self, keys: Sequence[str]) -> list[DeleteFailure]:
-        """Delete up to 1000 keys and return those that the store refused to delete. Absent keys count as deleted. Works
-        on a full store."""
+        """Delete up to 1000 keys, and return the refused ones. Absent keys count as deleted. Works on a full store."""
 
     def list_keys(self, prefix: str, delimiter: str = "", start_after: str = "") -> Iterator[Listed]:
         """Yield every object under the prefix; memory does not grow with their number. Objects come in the order of
@@ -121,7 +118,7 @@ class PeekingStore(Protocol):
     """A store that can return the beginning of an object alone."""
 
     def peek(self, row: Listed, count_bytes: int) -> Peeked | None:
-        """See the function `peek`."""
+        """Return the first bytes of a listed object, or None if it is absent."""
 
 
 def peek(store: ObjectStore, row: Listed, count_bytes: int) -> Peeked | None:
@@ -133,8 +130,8 @@ def peek(store: ObjectStore, row: Listed, count_bytes: int) -> Peeked | None:
 
 
 def first_versions(store: ObjectStore) -> ObjectStore | None:
-    """For a view of the past (`bank.history.point_in_time`): each object as it was first written. Chunks, index, keys and bank.json
-    may be taken from there, so a backup can be read even if a thief had hit them before it was sealed."""
+    """Return a store with the first version of each object if `store` is a point-in-time view, else None. Chunks,
+    index, keys and bank.json can be read from it even if an attacker overwrote them before the commit."""
     found: ObjectStore | None = getattr(store, "originals", None)
     return found
 
@@ -165,7 +162,7 @@ def delete_or_raise(store: ObjectStore, keys: Sequence[str]) -> None:
 
 @contextmanager
 def deleted_at_the_end(store: ObjectStore, *keys: str) -> Iterator[None]:
-    """Delete these temporary objects. If the block fails, its error counts: that of the deletion would say less."""
+    """Delete these temporary objects after the block. An error of the block takes precedence, as it explains more."""
     try:
         yield
     except BaseException:
@@ -180,12 +177,12 @@ def _threads(at_once: int) -> Executor:
 
 
 THREADS: ContextVar[Callable[[int], Executor]] = ContextVar("THREADS", default=_threads)
-"""Makes what runs the calls of `run_parallel`. A simulation sets its own, to choose their order or to count them."""
+"""Creates the executor for parallel requests. A simulation sets its own, to order or to count the calls."""
 
 
 def run_parallel(calls: Iterable[Callable[[], T]], at_once: int = 8) -> Generator[Future[T]]:
     """Run these calls in `at_once` threads, and yield their futures in the same order. `calls` is read while the results
-    are taken, so memory holds `at_once` results. Close the generator to leave out what has not begun."""
+    are taken, so memory holds `at_once` results. Close the generator to cancel the calls that have not started."""
     pool, running = THREADS.get()(at_once), deque[Future[T]]()
     try:
         for call in calls:
@@ -199,7 +196,7 @@ def run_parallel(calls: Iterable[Callable[[], T]], at_once: int = 8) -> Generato
 
 
 def for_each(call: Callable[[Item], T], items: Iterable[Item], at_once: int = 8) -> list[T]:
-    """Return the result of `call` for each item, in their order. The calls run side by side, so their order MUST NOT
+    """Return the result of `call` for each item, in their order. The calls run in parallel, so their order must not
     matter. Raises the error of the first item that has one. No call is running any more when it returns or raises."""
     rest = iter(items)
     first = list(islice(rest, 2))
@@ -266,8 +263,7 @@ def is_older(moment: datetime | None, age: timedelta, now: datetime) -> bool:
 
 
 def touch(store: ObjectStore, key: str, body: bytes) -> datetime:
-    """Write an object and return the time of that by the store's clock. Raises Unavailable when the store does not tell
-    it."""
+    """Write an object and return its time by the store's clock. Raises Unavailable if the store lists none."""
     store.put(key, body)
     for row in store.list_keys(key):
         if row.key == key and row.last_modified is not None:
@@ -280,8 +276,7 @@ def touch(store: ObjectStore, key: str, body: bytes) -> datetime:
 
 
 def ask_clock(store: ObjectStore, site: str) -> tuple[datetime, bool]:
-    """Return the store's time, and whether the store honours If-None-Match. Sends a few small requests and leaves no
-    object behind."""
+    """Return the store's time and whether it honours If-None-Match. Writes and deletes one small object."""
     token = str(uuid.uuid4())
     key, body = layout.probe(site, token), token.encode()
     with deleted_at_the_end(store, key):

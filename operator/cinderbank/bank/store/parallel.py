@@ -1,7 +1,7 @@
 """Keeps as many requests and chunks in flight as `bank.store.concurrency` allows.
 
 A store sends its requests through a `RequestLimiter`, which measures them. A `ChunkPool` works on the chunks of one transfer, check or
-export, and takes more of them while the lines of its stores call for it.
+export, and takes more of them at once if the limiters measure a high latency.
 """
 
 from __future__ import annotations
@@ -24,19 +24,20 @@ T = TypeVar("T")
 Item = TypeVar("Item")
 
 MOST_WAITING = 1024
-"""Holes take no room in a flight, but their number is limited too."""
+"""Limits the results that wait to be yielded in order. It includes holes, which occupy no slot in a pool."""
 
 
 @dataclass(slots=True)
 class Outcome:
-    """What the sender of a request tells its line. If it tells nothing, the request has failed."""
+    """The result of a request, which its sender fills in. The limiter measures latency and throughput if
+    `received_bytes` is set (None means failure), and halves its limit if `is_slow_down` is."""
 
     received_bytes: int | None = None
     is_slow_down: bool = False
 
 
 class RequestLimiter:
-    """The requests to one store. Thread-safe."""
+    """Measures the requests to one store, and limits how many run at once. `pace` is its state. Thread-safe."""
 
     def __init__(
         self,
@@ -52,7 +53,7 @@ class RequestLimiter:
 
     @contextmanager
     def request(self, sent_bytes: int = 0) -> Iterator[Outcome]:
-        """Wait until a request may be sent, and count it during the block. Blocks MUST NOT be nested."""
+        """Wait until a request may be sent, and count it during the block. Blocks must not be nested."""
         with self._changed:
             self._changed.wait_for(lambda: concurrency.may_begin(self.pace, sent_bytes))
             began_at = self._clock()
@@ -63,13 +64,13 @@ class RequestLimiter:
             yield outcome
         finally:
             with self._changed:
-                now, found = self._clock(), self.pace
+                now, state = self._clock(), self.pace
                 if outcome.is_slow_down:
-                    found = concurrency.refused(found, now, began_at, max(at_once, found.running))
-                found = concurrency.ended(found, now, sent_bytes)
+                    state = concurrency.refused(state, now, began_at, max(at_once, state.running))
+                state = concurrency.ended(state, now, sent_bytes)
                 if outcome.received_bytes is not None:
-                    found = concurrency.answered(found, now - began_at, sent_bytes + outcome.received_bytes)
-                self.pace = found
+                    state = concurrency.answered(state, now - began_at, sent_bytes + outcome.received_bytes)
+                self.pace = state
                 self._changed.notify_all()
             self._tell()
 
@@ -79,13 +80,13 @@ class RequestLimiter:
 
 
 def lines_of(*stores: ObjectStore) -> list[RequestLimiter]:
-    """Return the lines of those stores that have one. Any other store counts as near."""
-    return [line for store in stores if isinstance(line := getattr(store, "line", None), RequestLimiter)]
+    """Return the request limiters of these stores. A store without one counts as nearby."""
+    return [limiter for store in stores if isinstance(limiter := getattr(store, "line", None), RequestLimiter)]
 
 
 @contextmanager
 def meanwhile(call: Callable[[], T]) -> Iterator[Future[T]]:
-    """Run a call beside the block, which waits for it at its end. An error of the block comes first."""
+    """Run `call` in a thread, yield its future, and wait for it on exit. An error of the block takes precedence."""
     with THREADS.get()(1) as pool:
         yield pool.submit(call)
 
@@ -93,7 +94,7 @@ def meanwhile(call: Callable[[], T]) -> Iterator[Future[T]]:
 class ChunkPool(Executor):
     """Works on `least` to `most` chunks at once, each in a thread that is started when it is needed.
 
-    Use it once, from one thread, in a `with` block. After that block no call is running any more.
+    `lines` are the stores' limiters. Use it once, from one thread, in a `with` block, which waits for running calls.
     """
 
     def __init__(
@@ -107,16 +108,16 @@ class ChunkPool(Executor):
         self._held = 0
         self.has_failed = False
         """True once a submitted call has raised."""
-        for line in lines:
-            line.watchers.append(self._wake)
+        for limiter in lines:
+            limiter.watchers.append(self._wake)
 
     @classmethod
     def of_workers(cls, workers: int) -> ChunkPool:
-        """Return a flight that does not adapt: each of these threads has a chunk, and one more that waits."""
+        """Return a pool of fixed size, with one running and one queued chunk for each of `workers` threads."""
         return cls((), 1, 2 * workers, 2 * workers, workers)
 
     def submit(self, call: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
-        """Wait for room, then start the call. Its room is free when it ends, so its result MUST be small."""
+        """Wait for a free slot and start the call. The slot is released when it ends, so its result must be small."""
         with self._changed:
             self._changed.wait_for(self._has_room)
             self._held += 1
@@ -133,22 +134,22 @@ class ChunkPool(Executor):
     def ahead(
         self, reads: Iterable[tuple[Item, Callable[[], T] | None]]
     ) -> Generator[tuple[Item, Future[T] | None], None, None]:
-        """Yield each item with the finished future of its call, in order, while the next calls run. A result keeps its
-        room until the next one is asked for."""
+        """Read ahead: yield each item with the finished future of its call, in order, while the next calls run. A
+        result occupies its slot until the caller requests the next one."""
         window: deque[tuple[Item, Future[T] | None]] = deque()
 
-        def is_due() -> bool:
+        def is_next_ready() -> bool:
             return bool(window) and (window[0][1] is None or window[0][1].done())
 
-        def has_room() -> bool:
+        def can_start() -> bool:
             return self._has_room() and len(window) < MOST_WAITING
 
         rest, has_more = iter(reads), True
         while has_more or window:
             with self._changed:
-                while not ((starts := has_more and has_room()) or is_due()):
+                while not ((starts := has_more and can_start()) or is_next_ready()):
                     self._changed.wait()
-            # Requests first: they travel while the caller works.
+            # Start requests before yielding, so that they run while the caller works.
             if not starts:
                 is_chunk = window[0][1] is not None
                 yield window.popleft()
@@ -165,7 +166,7 @@ class ChunkPool(Executor):
         return future
 
     def _has_room(self) -> bool:
-        return self._held < self._limit([line.pace for line in self._lines])
+        return self._held < self._limit([limiter.pace for limiter in self._lines])
 
     def _wake(self) -> None:
         with self._changed:
@@ -173,5 +174,5 @@ class ChunkPool(Executor):
 
     def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
         self._pool.shutdown(cancel_futures=kind is not None)
-        for line in self._lines:
-            line.watchers.remove(self._wake)
+        for limiter in self._lines:
+            limiter.watchers.remove(self._wake)

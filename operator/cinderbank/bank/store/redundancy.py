@@ -1,7 +1,7 @@
 """Keeps a second copy of small objects, so that the loss or damage of one object costs no backup.
 
-These objects have two copies: bank.json, wrapped keys, seals, manifests, index parts, rolls and reports of damage. The
-second one has the same bytes at `layout.second(key)`. It is read when the first one is lost or damaged.
+These objects have two copies: bank.json, wrapped keys, commit records, manifests, index parts, deletion records and
+damage reports. The second one has the same bytes at `layout.second_copy(key)`. It is read if the first is unusable.
 """
 
 from __future__ import annotations
@@ -15,20 +15,19 @@ from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec, Unsuppo
 
 T = TypeVar("T")
 DAMAGE = (DataCorrupt, Unsupported, InvalidSpec)
-"""The errors that damage can cause: a changed bit in the header of an envelope can name another version, or a missing
-key."""
+"""The errors that damage can cause: a flipped bit in an envelope's header can name another version or a missing key."""
 
 
 def read(store: ObjectStore, key: str, max_bytes: int, parse: Callable[[bytes], T]) -> T | None:
     """Return the object at `key`, parsed by `parse`; None when neither copy exists.
 
-    Sends one request, and a second one only when the first copy is lost or `parse` raises one of DAMAGE. Raises the
-    error of the first copy when no copy can be read.
+    Sends one request, and a second one only when the first copy is lost or `parse` raises one of `DAMAGE_ERRORS`.
+    Raises the error of the first copy when no copy can be read.
     """
     damage: CinderbankError | None = None
-    for place in both(key):
+    for copy_key in both(key):
         try:
-            body = store.get(place, max_bytes)
+            body = store.get(copy_key, max_bytes)
             if body is not None:
                 return parse(body)
         except DAMAGE as error:
@@ -48,37 +47,35 @@ def mend(store: ObjectStore, key: str, max_bytes: int, parse: Callable[[bytes], 
     """Restore the copy that is lost, or that `parse` finds damaged, from the other one. Returns the keys written.
 
     Sends two GETs. Writes nothing when neither copy exists. Raises the first copy's DataCorrupt when both are damaged.
-    An object that is being deleted at the same time may be restored by this: the caller MUST check, and delete it
-    again.
+    An object that is being deleted at the same time may reappear: the caller must check, and delete it again.
     """
-    whole, bad = compare(store, key, max_bytes, parse)
-    if whole is None:
+    intact, bad = compare(store, key, max_bytes, parse)
+    if intact is None:
         if damage := next(filter(None, bad.values()), None):
             raise damage
         return []
-    for place in bad:
-        store.put(place, whole)
+    for copy_key in bad:
+        store.put(copy_key, intact)
     return list(bad)
 
 
 def compare(
     store: ObjectStore, key: str, max_bytes: int, parse: Callable[[bytes], object]
 ) -> tuple[bytes | None, dict[str, DataCorrupt | None]]:
-    """Return the bytes of a copy that `parse` accepts, and the copies that are lost (None) or damaged. Sends two
-    GETs."""
-    whole: bytes | None = None
+    """Read both copies. Return the bytes of one that `parse` accepts, and each bad one's error (None if lost)."""
+    intact: bytes | None = None
     bad: dict[str, DataCorrupt | None] = {}
-    for place in both(key):
+    for copy_key in both(key):
         try:
-            body = store.get(place, max_bytes)
+            body = store.get(copy_key, max_bytes)
             if body is None:
-                bad[place] = None
+                bad[copy_key] = None
             else:
                 parse(body)
-                whole = whole or body
+                intact = intact or body
         except DataCorrupt as error:
-            bad[place] = error
-    return whole, bad
+            bad[copy_key] = error
+    return intact, bad
 
 
 def both(*keys: str) -> Iterator[str]:
@@ -90,7 +87,7 @@ def both(*keys: str) -> Iterator[str]:
 
 def list_both(store: ObjectStore, *prefixes: str) -> Iterator[Listed]:
     """List the first copies below each prefix, and then the second ones."""
-    return (row for place in both(*prefixes) for row in store.list_keys(place))
+    return (row for prefix in both(*prefixes) for row in store.list_keys(prefix))
 
 
 def names(store: ObjectStore, prefix: str) -> set[str]:
@@ -99,14 +96,13 @@ def names(store: ObjectStore, prefix: str) -> set[str]:
 
 
 def delete(store: ObjectStore, keys: Iterable[str]) -> list[str]:
-    """Delete both copies of these objects, with one request for 500. Returns the keys of those that the store refused
-    to delete."""
-    kept: set[str] = set()
+    """Delete both copies of these objects, 500 objects in a request. Return the keys that the store refused."""
+    refused: set[str] = set()
     for batch in batched(both(*keys), BATCH_KEYS):
-        kept.update(layout.first(failure.key) for failure in store.delete_many(batch))
-    return sorted(kept)
+        refused.update(layout.first(failure.key) for failure in store.delete_many(batch))
+    return sorted(refused)
 
 
 def is_there(store: ObjectStore, key: str) -> bool:
     """Return True when at least one copy exists, damaged or not."""
-    return any(store.head(place) is not None for place in both(key))
+    return any(store.head(copy_key) is not None for copy_key in both(key))

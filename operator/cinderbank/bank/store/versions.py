@@ -17,26 +17,26 @@ from cinderbank.bank.store.interface import Body, DeleteFailure, Listed, ObjectS
 from cinderbank.errors import Unsupported
 
 PAGE_VERSIONS = 1000
-"""S3 lists so many versions with one request."""
+"""The number of versions in one page of an S3 listing."""
 MOST_VERSIONS = 100
-"""Of one object, that are searched for a lock."""
+"""The number of versions of one object that are searched for a lock."""
 NO_IDS = ("null", "")
-"""Of an object that was written while its bucket kept no versions."""
+"""The version ids of an object that was written while its bucket was not versioned."""
 SKEW = timedelta(minutes=15)
-"""S3 refuses the requests of a site whose clock is further from its own."""
+"""S3 refuses requests from a client whose clock differs from its own by more than this."""
 SEE_THE_PAST = (
     "If somebody has deleted or overwritten objects, open an earlier state of the bank: from a snapshot of its"
     " directory, or, in a versioned bucket, with --bucket-time (spec.at of a new BackupBank) and a time from"
     " `cinderbank bank history`"
 )
-"""For the messages about a bank that is gone or damaged."""
+"""Ends the messages about a missing or damaged bank."""
 
 
 class LockMode(StrEnum):
     COMPLIANCE = "Compliance"
     """Nobody can end the lock."""
     GOVERNANCE = "Governance"
-    """Whoever has the right s3:BypassGovernanceRetention can."""
+    """The permission s3:BypassGovernanceRetention can end the lock."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,7 +47,7 @@ class Retention:
     until: datetime
 
     def covers(self, wanted: Retention) -> bool:
-        """True if it protects at least as long and as well."""
+        """Return True if this lock lasts at least as long as `wanted`, in a mode that is at least as strict."""
         return self.until >= wanted.until and self.mode in (wanted.mode, LockMode.COMPLIANCE)
 
 
@@ -78,7 +78,7 @@ class Version:
         return Listed(self.key, self.size_bytes, self.key.endswith("/"), self.last_modified, self.storage_class)
 
     def looks_like(self, other: Version) -> bool:
-        """True if both have the same bytes. False proves less: under SSE-KMS each version has an ETag of its own."""
+        """Return True if size and ETag prove equal content. Under SSE-KMS, equal versions have different ETags."""
         return (self.is_marker, self.size_bytes, self.etag) == (other.is_marker, other.size_bytes, other.etag)
 
 
@@ -91,27 +91,27 @@ class VersionedStore(ObjectStore, Protocol):
         first. Memory does not grow with their number."""
 
     def get_version(self, version: Version, max_bytes: int) -> bytes | None:
-        """As `get`."""
+        """Return the bytes of this version, as `get` does for the current one."""
 
     def peek_version(self, version: Version, count_bytes: int) -> Peeked | None:
-        """As `store.peek`."""
+        """Return the first bytes of this version, or None if it is absent."""
 
     def put_locked(self, key: str, body: Body, retention: Retention, if_absent: bool = False) -> bool:
-        """As `put`. The new version is locked from its first moment."""
+        """Store an object as `put` does, and lock the new version in the same request."""
 
     def retention(self, key: str, version_id: str = "") -> Retention | None:
         """Return the lock of a version, by default of the current one; None if it has none, or does not exist."""
 
     def retain(self, version: Version, retention: Retention) -> bool:
         """Set the lock of a version. Returns False if the store refuses: the version has a longer lock or one of the
-        other mode, it is gone, or we lack the right."""
+        other mode, it is gone, or we lack the permission."""
 
     def bucket_lock(self) -> BucketLock:
-        """Raises Forbidden without the right to read it."""
+        """Return the bucket's Object Lock configuration. Raises Forbidden without the permission to read it."""
 
 
 def versioned(store: ObjectStore) -> VersionedStore:
-    """Raises Unsupported for a store that has no such requests."""
+    """Return the store as a `VersionedStore`. Raises Unsupported if it does not implement that interface."""
     if not isinstance(store, VersionedStore):
         raise Unsupported(
             f"the store at {store.where()} has no object versions. Object Lock, --bucket-time and the history of a"
@@ -122,17 +122,17 @@ def versioned(store: ObjectStore) -> VersionedStore:
 
 
 def keeps_versions(store: ObjectStore) -> bool:
-    """True once a response of the store has named a version: then each PUT leaves one behind."""
+    """Return True once a response of the store has contained a version id, which shows that each PUT is kept."""
     return bool(getattr(store, "has_named_version", False))
 
 
 def moves_times(store: ObjectStore) -> bool:
-    """True once a listing of versions has come from a store that sets their time when it extends a lock."""
+    """Return True once a version listing has identified a store that resets `last_modified` when it extends a lock."""
     return bool(getattr(store, "moves_times", False))
 
 
 def by_key(store: VersionedStore, prefix: str, start_after: str = "") -> Iterator[tuple[str, Iterator[Version]]]:
-    """Yield each key below the prefix with its versions, newest first. Read these before you ask for the next key."""
+    """Yield each key below the prefix with its versions, newest first. Consume them before the next key."""
     return groupby(store.list_versions(prefix, start_after), key=attrgetter("key"))
 
 
@@ -142,7 +142,7 @@ def of_key(store: VersionedStore, key: str) -> Iterator[Version]:
 
 
 def oldest(versions: Iterator[Version]) -> Version | None:
-    """Return the first version that is no delete marker."""
+    """Return the oldest version that is not a delete marker. `versions` must be newest first."""
     found = None
     for each in versions:
         found = found if each.is_marker else each
@@ -150,7 +150,7 @@ def oldest(versions: Iterator[Version]) -> Version | None:
 
 
 def has_same_bytes(store: VersionedStore, one: Version, other: Version) -> bool:
-    """Reads both only if their sizes are equal and their ETags are not."""
+    """Return True if two versions have equal content. Download them only if the sizes match and the ETags differ."""
     if one.is_marker or other.is_marker or one.size_bytes != other.size_bytes:
         return False
     if one.looks_like(other):
@@ -160,21 +160,21 @@ def has_same_bytes(store: VersionedStore, one: Version, other: Version) -> bool:
 
 
 def locks_of(store: VersionedStore, key: str) -> Iterator[tuple[Version, Retention]]:
-    """Yield those of the newest MOST_VERSIONS of a key that have a lock. Sends a request for each version."""
+    """Yield each locked version among the newest of a key, with its lock. Sends a request for each version."""
     for version in islice(of_key(store, key), MOST_VERSIONS):
         if not version.is_marker and (found := store.retention(key, version.id)) is not None:
             yield version, found
 
 
 def has_locked_twin(store: VersionedStore, version: Version, wanted: Retention) -> bool:
-    """True if any version with the same bytes has this lock, as after a change of the mode."""
+    """Return True if the lock of any version with the same bytes covers `wanted`, as after a change of the mode."""
     locked = (each for each, found in locks_of(store, version.key) if found.covers(wanted))
     return any(has_same_bytes(store, each, version) for each in locked)
 
 
 def require_versions(store: VersionedStore) -> None:
-    """Raise Unsupported (BankHasNoVersions) if the store says that this bucket has never kept versions. Its past would
-    look as if all that was deleted had never existed."""
+    """Raise Unsupported (BankHasNoVersions) if the store reports that the bucket has never been versioned. A
+    point-in-time view of it would silently omit every deleted object."""
     if getattr(store, "is_unversioned", bool)():
         raise Unsupported(
             f"the bucket of {store.where()} is not versioned, so it has no point-in-time view. `cinderbank bank check`"
@@ -189,22 +189,22 @@ def folder_of(key: str) -> str:
 
 
 def versions_of(store: VersionedStore, keys: Iterable[str]) -> Iterator[tuple[str, Iterator[Version]]]:
-    """As `by_key`, for these keys, which must be sorted. A key without versions has none. Sends one LIST for 1000
-    neighbours, and never much more than one for each key."""
+    """Yield each of these sorted keys with its versions, if any, newest first. Sends one LIST for 1000 adjacent keys,
+    and never much more than one for each key."""
     for folder, wanted in groupby(keys, key=folder_of):
         listing: Iterator[tuple[str, Iterator[Version]]] | None = None
-        at: tuple[str, Iterator[Version]] | None = ("", iter(()))
+        current: tuple[str, Iterator[Version]] | None = ("", iter(()))
         for key in wanted:
             skipped = 0
-            while at is not None and at[0] < key:
+            while current is not None and current[0] < key:
                 if listing is None or skipped == PAGE_VERSIONS:
                     listing = by_key(store, folder, key[:-1] if len(key) > len(folder) else "")
-                at, skipped = next(listing, None), skipped + 1
-            yield at if at is not None and at[0] == key else (key, iter(()))
+                current, skipped = next(listing, None), skipped + 1
+            yield current if current is not None and current[0] == key else (key, iter(()))
 
 
 class Forwarding:
-    """An ObjectStore that passes every request on. A subclass changes some."""
+    """An `ObjectStore` that forwards every request to `inner`, for subclasses that override some of them."""
 
     def __init__(self, store: VersionedStore) -> None:
         self.inner = store

@@ -5,7 +5,7 @@ the results are dropped with the volume. Memory: some 300 bytes for each backup 
 one volume's backups, one index part, the manifests of a few backups, and the chunks in flight.
 
 Damage means that the store lost or changed data. When the store cannot be reached, the check fails instead. Missing
-objects that can be repaired (`bank.maintenance.repair`) are reported as flaws, with the command that repairs them.
+objects that can be repaired (`bank.maintenance.repair`) are reported as defects, with the command that repairs them.
 """
 
 from __future__ import annotations
@@ -55,20 +55,20 @@ class Level(StrEnum):
     """How thorough the check is; each level includes the one before it."""
 
     MANIFEST = "manifest"
-    """Reads seal, manifest and every index part, and compares hashes."""
+    """Reads commit record, manifest and every index part, and compares hashes."""
     EXISTENCE = "existence"
     """Also checks that every chunk exists, has a possible size and can be read (`bank.metadata.chunk_presence`)."""
     SAMPLE = "sample"
     """Also reads some of the chunks and compares their hashes."""
     FULL = "full"
-    """Reads all chunks and packs once. Chunks with patches of the newest backup of each volume are also put together."""
+    """Reads all chunks and packs once. Also assembles the patched chunks of each volume's newest backup."""
 
 
 class Outcome(StrEnum):
     OK = "ok"
     DAMAGED = "damaged"
     UNCHECKED = "unchecked"
-    """No damage was found, but the backup was not shown to be whole: it is of a newer version, in an archive, or
+    """No damage was found, but the backup was not shown to be intact: it is of a newer version, in an archive, or
     encrypted with a key that is missing here."""
 
 
@@ -82,7 +82,7 @@ class Plan:
     sample_percent: float = 100.0
     seed: int = 0
     workers: int | None = 2
-    """The number of chunks that are read at once. None: it follows the distance."""
+    """The number of chunks that are read at once. With None it adapts to the latency of the store."""
 
     @property
     def covers_all(self) -> bool:
@@ -98,11 +98,11 @@ class Plan:
         return self.is_sampled(ref, index) or self._is_among(ref, index, LOCK_SAMPLE_PERCENT)
 
     def _is_among(self, ref: AttemptRef, index: int, percent: float) -> bool:
-        # Chunks are hashed onto a ring. Each seed selects an arc of it, and the next seed the arc after that.
+        # Chunks are hashed onto a circle. Each seed selects an arc of it, and the next seed the following arc.
         name = f"{ref.site}/{ref.backup_id}/{ref.attempt}/{index}"
-        place = int.from_bytes(blake2b(name.encode(), digest_size=8).digest(), "little")
+        position = int.from_bytes(blake2b(name.encode(), digest_size=8).digest(), "little")
         arc = ceil(percent / 100.0 * 2**64)
-        return (place - self.seed * arc) % 2**64 < arc
+        return (position - self.seed * arc) % 2**64 < arc
 
 
 @dataclass(frozen=True, slots=True)
@@ -142,12 +142,12 @@ NAMED_BY = 2
 changed bit in its header names another key, which may never have existed."""
 
 NEAR_CHUNKS = max(4, min(8, os.cpu_count() or 1))
-"""So many chunks are read at once beside the store."""
+"""The number of chunks that are read at once from a nearby object store."""
 OPENED_AHEAD = 8
 """The number of backups that are opened while another one is checked: a bank with many small backups would otherwise
 wait for each of their small objects."""
 INDEX_AHEAD_BYTES = 2 << 20
-"""The index of such a backup is read ahead too, up to this size."""
+"""The index of a backup that is opened early is read ahead too, up to this size."""
 
 
 class SharedChunks:
@@ -163,9 +163,9 @@ class SharedChunks:
         self.chosen = ObjectSet()
         """Full objects that this check must read."""
         self.intact = ObjectSet()
-        """Chunks that were right, by the attempt of their last object. So all that further patches leave of them is right."""
+        """Verified chunks, by the attempt of their last object. Blocks that later patches keep are verified too."""
         self.put_together = ObjectSet()
-        """Chunks that were read, by the attempt of their last object."""
+        """Chunks that were assembled from all their objects, by the attempt of the last one."""
         self._seen = ObjectSet()
 
     def is_new(self, ref: AttemptRef, index: int) -> bool:
@@ -181,14 +181,14 @@ def _refusal(read: Callable[[], object]) -> CinderbankError | None:
         read()
     except (DataCorrupt, InvalidSpec) as error:
         found = error.__cause__ if isinstance(error.__cause__, DataWithheld) else error
-        # A new error, as the traceback of this one holds the chunk.
+        # Return a copy, because the traceback of the original keeps the chunk in memory.
         return type(found)(found.message, reason=found.reason)
     return None
 
 
 @dataclass(slots=True)
 class _Lost:
-    """The same chunks by their place in the volume, and by the attempt that stored them."""
+    """Lost chunks, both by their position in the volume and by the attempt that stored them."""
 
     places: Ranges = field(default_factory=Ranges)
     chunks: Damage = field(default_factory=Damage)
@@ -207,9 +207,9 @@ class BackupCheck:
     def __post_init__(self) -> None:
         self._reading: deque[tuple[Entry, Sequence[StoredObject], Mapping[StoredObject, int], Future[Refusals]]]
         self._reading = deque()
-        """Chunks, those of their objects that are being read, and the sizes of those that are new."""
+        """For each chunk being read: its entry, the objects to read, the sizes of the new ones, and the result."""
         self._group = self._refused_at = -1
-        """The present group, and the last chunk that is known not to be readable."""
+        """The current group, and the last chunk that is known to be unreadable."""
         self._new_packs: set[StoredObject] = set()
         """The packs of this group that are read: each of their chunks needs the result."""
         self._lost: defaultdict[str, _Lost] = defaultdict(_Lost)
@@ -218,8 +218,8 @@ class BackupCheck:
         self.damage = Damage()
 
     def check(self, key: layout.SealKey) -> Verdict:
-        """Run the check. It continues after what cannot be read: later backups rely on the result for each chunk that
-        was seen. Raises outages."""
+        """Check the backup and return its verdict. Continues after unreadable chunks, because later backups rely on the
+        result for each chunk that was seen. Outages of the store propagate."""
         geometry, problem, number, unknown = self._reader.geometry, "", -1, Ranges()
         try:
             for number, entry in enumerate(self._reader.entries()):
@@ -254,18 +254,18 @@ class BackupCheck:
     def _sort_lost(self) -> tuple[Ranges, Ranges]:
         """Fill `damage`, and return the missing and the bad chunks. Those whose data key is lost are neither."""
         missing, bad = Ranges(), Ranges()
-        for why, lost in self._lost.items():
-            if why not in (MISSING, BAD) and sum(each.count() for each in lost.chunks.chunks.values()) >= NAMED_BY:
-                self._why_withheld = why
+        for reason, lost in self._lost.items():
+            if reason not in (MISSING, BAD) and sum(each.count() for each in lost.chunks.chunks.values()) >= NAMED_BY:
+                self._why_withheld = reason
                 continue
             self.damage.add_all(lost.chunks)
             for first, last in lost.places:
-                (missing if why == MISSING else bad).add(first, last)
+                (missing if reason == MISSING else bad).add(first, last)
         return missing, bad
 
     def _chunk(self, entry: Entry) -> None:
-        """Each object is read once. A chunk is put together when its full object is read, and in the newest backup of its
-        volume. Otherwise only its new packs are read: each has a hash of its own."""
+        """Check a chunk's objects and queue the reads, each object once. A chunk is assembled when its full object is
+        read, and in a volume's newest backup. Otherwise only new packs are read, which have their own hash."""
         full, *packs = objects = self._reader.manifest.objects(entry)
         shared, index, last = self._shared, entry.index, objects[-1].ref
         if index // GROUP_CHUNKS != self._group:
@@ -276,17 +276,16 @@ class BackupCheck:
             shared.chosen.add(full.ref, index)
         is_due = shared.chosen.has(full.ref, index) and not any(shared.intact.has(each.ref, index) for each in objects)
         if packs and self._is_newest:
-            # Only with what the older backups have read, too: they have their verdicts already.
+            # Use only objects that were read for the older backups too, whose verdicts are already final.
             is_due |= all(self._checker.plan.is_sampled(each.ref, each.number) for each in objects)
-        is_whole = is_due and index != self._refused_at and shared.put_together.add(last, index)
-        if wanted := [each for each in packs if is_whole or each in self._new_packs] + [full] * is_whole:
+        assembles = is_due and index != self._refused_at and shared.put_together.add(last, index)
+        if wanted := [each for each in packs if assembles or each in self._new_packs] + [full] * assembles:
             while self._reading and (self._reading[0][-1].done() or len(self._reading) >= 2 * MOST_CHUNKS):
                 self._take(*self._reading.popleft())
             self._reading.append((entry, wanted, sizes, self._pool.submit(self._read, entry, wanted)))
 
     def _look_up(self, stored: StoredObject, index: int, *, is_pack: bool) -> int | None:
-        """Note what is known of an object of chunk `index` without reading it. Returns its size if it is new, and is to
-        be read."""
+        """Record what is known of an object of chunk `index`. Return its size if it is new and must be read."""
         plan, (ref, number, stated_bytes) = self._checker.plan, stored
         suspect = self._checker.ledger.known.has_chunk(ref, number)
         if plan.level is Level.MANIFEST:
@@ -294,9 +293,9 @@ class BackupCheck:
                 self._is_lost(stored, index, BAD)
             return None
         if not self._shared.is_new(ref, number):
-            for why, chunks in self._shared.lost.items():
+            for reason, chunks in self._shared.lost.items():
                 if chunks.has_chunk(ref, number):
-                    self._is_lost(stored, index, why)
+                    self._is_lost(stored, index, reason)
             if self._shared.withheld.has_chunk(ref, number):
                 self._why_withheld, self._refused_at = self._shared.why_withheld[ref], index
             return None
@@ -309,44 +308,45 @@ class BackupCheck:
         # A size that differs from the index is no proof of damage, but a reason to read the chunk.
         elif suspect or size_bytes != stated_bytes or plan.is_sampled(ref, number):
             return size_bytes
-        elif refusal := self._shared.listing.access(ref, number, self._reader.keys).refusal:
+        elif error := self._shared.listing.access(ref, number, self._reader.keys).refusal:
             if self._has_first_version(stored):
                 return stated_bytes
-            self._is_refused(stored, index, refusal)
+            self._is_refused(stored, index, error)
         return None
 
     def _has_first_version(self, stored: StoredObject) -> bool:
-        """In the past, only a read shows whether such an object is lost."""
+        """Return True if a point-in-time view has the object's first version. Then only a read can prove a loss."""
         originals = first_versions(self._checker.bank.store)
         return originals is not None and originals.head(stored.key) is not None
 
     def _read(self, entry: Entry, objects: Sequence[StoredObject]) -> Refusals:
-        """Read these packs of a chunk; then all of it, if its full object is the last one. Returns no bytes, which would
-        wait in memory for their turn."""
+        """Read these packs of a chunk, or the entire chunk if `objects` includes its full object. Return the errors by
+        object, but no bytes, which would stay in memory while the result is queued."""
         full = self._reader.manifest.objects(entry)[0]
         packs = [each for each in objects if each != full]
         read_all = partial(self._reader.read_patches, packs=packs) if full not in objects else self._reader.read_chunk
-        if not (refusal := _refusal(partial(read_all, entry))):
+        if not (error := _refusal(partial(read_all, entry))):
             return {}
         # The reader remembers lost packs, so finding the culprit seldom costs a request.
         of_packs = ((each, _refusal(partial(self._reader.read_patches, entry, (each,)))) for each in packs)
-        return {each: why for each, why in of_packs if why} or {objects[-1]: refusal}
+        return {each: pack_error for each, pack_error in of_packs if pack_error} or {objects[-1]: error}
 
     def _take(
         self, entry: Entry, objects: Sequence[StoredObject], sizes: Mapping[StoredObject, int], result: Future[Refusals]
     ) -> None:
-        checker, shared, refusals = self._checker, self._shared, result.result()
+        """Wait for the read of one chunk, and record which of its objects are intact and which are not."""
+        checker, shared, errors = self._checker, self._shared, result.result()
         full = self._reader.manifest.objects(entry)[0]
         for each in objects:
             checker.tally.chunks_read += each in sizes
-            if each in refusals:
-                self._is_refused(each, entry.index, refusals[each])
-            elif each != full or not refusals:
+            if each in errors:
+                self._is_refused(each, entry.index, errors[each])
+            elif each != full or not errors:
                 checker.tally.bytes_read += sizes.get(each, 0)
                 # A backup that is not checked now may need the blocks that patches hide.
                 if each != full or not entry.packs or checker.plan.covers_all:
                     checker.ledger.is_good(each.ref, each.number)
-        if full in objects and not refusals:
+        if full in objects and not errors:
             shared.intact.add(self._reader.manifest.objects(entry)[-1].ref, entry.index)
 
     def _is_refused(self, stored: StoredObject, index: int, error: CinderbankError) -> None:
@@ -363,11 +363,11 @@ class BackupCheck:
             is_there = self._checker.bank.store.head(stored.key) is not None
             self._is_lost(stored, index, BAD if is_there else MISSING)
 
-    def _is_lost(self, stored: StoredObject, index: int, why: str) -> None:
+    def _is_lost(self, stored: StoredObject, index: int, reason: str) -> None:
         self._refused_at = max(self._refused_at, index)
-        self._lost[why].places.add(index)
-        self._lost[why].chunks.add_chunk(stored.ref, stored.number)
-        self._shared.lost.setdefault(why, Damage()).add_chunk(stored.ref, stored.number)
+        self._lost[reason].places.add(index)
+        self._lost[reason].chunks.add_chunk(stored.ref, stored.number)
+        self._shared.lost.setdefault(reason, Damage()).add_chunk(stored.ref, stored.number)
 
 
 REPORT_AFTER = timedelta(minutes=10)
@@ -376,13 +376,13 @@ REPORT_AFTER = timedelta(minutes=10)
 
 @dataclass(eq=False, repr=False)
 class Checker:
-    """Runs one check. `on_verdict` is called for every backup, `on_flaw` for other missing objects, `on_progress` now
-    and then; all on the caller's thread."""
+    """Runs one check, and calls back on the caller's thread: `on_verdict` for every backup, `on_flaw` for each other
+    defect, and `on_progress` periodically. `ledger` collects the damage, and `tally` the counts."""
 
     bank: StoredBank
     plan: Plan
     on_verdict: Callable[[Verdict], None]
-    on_flaw: Callable[[Defect], None] = lambda flaw: None
+    on_flaw: Callable[[Defect], None] = lambda defect: None
     on_progress: Callable[[CheckProgress], None] = lambda tally: None
 
     def __post_init__(self) -> None:
@@ -414,7 +414,7 @@ class Checker:
         self.ledger = DamageLog.read(self._store)
         keys = self._keys()
         self._backups_total = len(keys)
-        # Sorted by volume, oldest first: bases come before the backups that borrow from them.
+        # Sorted by volume, oldest first: bases come before the backups that reuse their chunks.
         keys.sort(key=lambda key: (key.volume_id, key.backup_id))
         newest = set({(key.site, key.volume_id): key for key in keys}.values())
         self._look_for_flaws(keys)
@@ -451,27 +451,27 @@ class Checker:
             if self.plan.wanted.site in (None, site) and (key := state.existing(self._store, site, wanted)) is not None
         ]
         if not found:
-            why = f"{self._store.where()} holds no backup {wanted}; `cinderbank bank repair` finds lost commit records"
-            raise SourceGone(why, reason="BackupNotFound")
+            msg = f"{self._store.where()} holds no backup {wanted}; `cinderbank bank repair` finds lost commit records"
+            raise SourceGone(msg, reason="BackupNotFound")
         return found
 
     def _look_for_flaws(self, keys: Sequence[layout.SealKey]) -> None:
         if self.plan.covers_all:
-            flaws = Repair(self._store, self.bank.keys, self.bank.now(), mends=False).run()
+            defects = Repair(self._store, self.bank.keys, self.bank.now(), mends=False).run()
         else:
-            compared = CopiesCompared(self._store, self.bank.keys, reads_all=True)
-            flaws = (flaw for key in keys for flaw in compared.of_backup(key))
-        single = 0
-        for flaw in flaws:
-            if flaw.kind is Kind.MANIFEST:
+            comparer = CopiesCompared(self._store, self.bank.keys, reads_all=True)
+            defects = (defect for key in keys for defect in comparer.of_backup(key))
+        legacy = 0
+        for defect in defects:
+            if defect.kind is Kind.MANIFEST:
                 continue  # the check of that backup reports it
-            if not flaw.is_loss:
-                single += 1
+            if not defect.is_loss:
+                legacy += 1
                 continue
-            self.ledger.is_blind = self.ledger.is_blind or flaw.kind is not Kind.COPY
-            self._tell_flaw(flaw)
-        if single:
-            log.warning("%d objects of cinderbank 0.1.0 have no second copy yet; maintenance writes them", single)
+            self.ledger.is_blind = self.ledger.is_blind or defect.kind is not Kind.COPY
+            self._tell_flaw(defect)
+        if legacy:
+            log.warning("%d objects of cinderbank 0.1.0 have no second copy yet; maintenance writes them", legacy)
 
     def _volume(
         self, keys: Sequence[layout.SealKey], readers: Iterator[Future[BackupReader]], newest: Container[layout.SealKey]
@@ -483,11 +483,11 @@ class Checker:
             try:
                 opened, workers = reader.result(), self.plan.workers
                 self._prefetch(shared, opened.manifest.sessions)
-                with ChunkPool.of_workers(workers) if workers else opened.flight(NEAR_CHUNKS) as flight:
-                    backup = BackupCheck(self, flight, shared, opened, key in newest)
+                with ChunkPool.of_workers(workers) if workers else opened.flight(NEAR_CHUNKS) as pool:
+                    backup = BackupCheck(self, pool, shared, opened, key in newest)
                     verdict, damage = backup.check(key), backup.damage
-                if verdict.outcome is Outcome.OK and (flaw := self._locks.of_backup(key, opened)):
-                    self._tell_flaw(flaw)
+                if verdict.outcome is Outcome.OK and (defect := self._locks.of_backup(key, opened)):
+                    self._tell_flaw(defect)
             except SourceGone:
                 continue
             except (DataWithheld, Unsupported, InvalidSpec) as error:
@@ -512,10 +512,10 @@ class Checker:
             self.ledger.write(self._put_report)
             self._reported_at = self.bank.now()
 
-    def _tell_flaw(self, flaw: Defect) -> None:
-        self.tally.flaws += flaw.kind is not Kind.UNCHECKED
-        self.tally.flaws_unchecked += flaw.kind is Kind.UNCHECKED
-        self.on_flaw(flaw)
+    def _tell_flaw(self, defect: Defect) -> None:
+        self.tally.flaws += defect.kind is not Kind.UNCHECKED
+        self.tally.flaws_unchecked += defect.kind is Kind.UNCHECKED
+        self.on_flaw(defect)
 
     def _tell(self, verdict: Verdict) -> None:
         self.tally.backups += 1
@@ -532,7 +532,7 @@ class Checker:
         self.on_progress(self.tally)
 
     def _put_report(self, damage: Damage) -> str:
-        """Write one report and return its key; `damage` MUST fit into one."""
+        """Write one report and return its key; `damage` must fit into one."""
         key = layout.scrub(self.bank.site, layout.ulid(uuid4().int))
         report = damage_reports.Report(self.bank.now(), self.plan.level, damage)
         redundancy.put(self._store, key, report.dump())

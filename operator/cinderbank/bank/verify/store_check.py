@@ -1,12 +1,11 @@
 """Tests whether an object store can hold a bank, and detects another operator that writes as the same site.
 
-Two operators with the same site name, by mistake, lose no data (docs/concurrency.md). But
-numbers and selectors of the site cover both, and each may delete only what it can prove to be its own. So it is reported,
-and backups continue.
+Two operators that share a site name by mistake lose no data (docs/concurrency.md). But the site's statistics and
+selectors cover both, and each may delete only what it can prove to be its own. So this is only reported.
 
-Each operator writes a marker of its own at every check, always with the same bytes. An old marker proves nothing: a
-rebuilt cluster follows its predecessor under the same name, as intended. Two operators are proven when both write in
-turn: the marker of the other is younger than our own last one, by the store's clock.
+Each operator writes its own marker at every check, always with the same bytes. An old marker proves nothing: a rebuilt
+cluster follows its predecessor under the same name, as intended. A second operator is proven when its marker is newer
+than our own last one, by the store's clock.
 """
 
 from __future__ import annotations
@@ -37,7 +36,7 @@ SILENT_AFTER = timedelta(hours=24)
 KEPT = timedelta(days=30)
 SPARED_FOR, ANSWERED_AFTER = timedelta(hours=12), timedelta(hours=1)
 LONGEST_INTERVAL = timedelta(hours=6)
-"""Between two calls of `sign`. With SPARED_FOR it stays below SILENT_AFTER, so a running operator never looks stopped."""
+"""Between calls of `register_writer`. Plus `REWRITE_AFTER` it is below `WRITER_TIMEOUT`, so we never seem stopped."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,21 +48,21 @@ class OtherWriters:
     lately: tuple[str, ...] = ()
     """Operators that wrote theirs within a day: a successor of ours, a predecessor, or one running in parallel."""
     known: tuple[str, ...] | None = field(default=None, compare=False)
-    """All whose markers are still kept; None if the markers were not read."""
+    """All operators whose markers are still kept; None if the markers were not read."""
 
 
 def markers(store: ObjectStore, site: str) -> dict[str, datetime]:
     """Return when each operator has last written its marker as this site, by the store's clock. Sends one LIST."""
     found: dict[str, datetime] = {}
     for row in islice(store.list_keys(layout.folder(site, "writers")), MOST_WRITERS):
-        token = row.key.removeprefix(layout.folder(site, "writers"))
-        if layout.is_uuid(token) and row.last_modified is not None:
-            found[token] = row.last_modified
+        writer = row.key.removeprefix(layout.folder(site, "writers"))
+        if layout.is_uuid(writer) and row.last_modified is not None:
+            found[writer] = row.last_modified
     return found
 
 
 def active_writer(others: Mapping[str, datetime], site: str, now: datetime) -> str:
-    """Say which of these `markers` shows an operator that has not stopped, as a clause; empty if none does."""
+    """Return a message clause that names the latest of these writers; empty if all of them have stopped."""
     last = max(others, key=others.__getitem__, default=None)
     if last is None or now - others[last] >= SILENT_AFTER:
         return ""
@@ -73,16 +72,16 @@ def active_writer(others: Mapping[str, datetime], site: str, now: datetime) -> s
 def sign(store: ObjectStore, site: str, writer: str, spares_at: datetime | None = None) -> OtherWriters:
     """Write our marker, and return the other operators. Sends three or four requests. Idempotent.
 
-    `spares_at` is the present time, for a bucket with versions, where each marker stays. It is then written only twice a
-    day, or once an hour in reply to another operator.
+    In a versioned bucket, which keeps every write, pass the current time as `spares_at`. The marker is then written
+    only twice a day, or once an hour in reply to another operator.
 
     Raises Unavailable when the store does not say when an object was put, and what the store raises.
     """
     ours = layout.writer(site, writer)
     found = markers(store, site)
     before = found.pop(writer, None)
-    is_answer = before is not None and any(at > before for at in found.values())
-    if before and spares_at and abs(spares_at - before) < (ANSWERED_AFTER if is_answer else SPARED_FOR):
+    is_reply = before is not None and any(at > before for at in found.values())
+    if before and spares_at and abs(spares_at - before) < (ANSWERED_AFTER if is_reply else SPARED_FOR):
         now = spares_at
     else:
         now = touch(store, ours, to_json({}, WRITER_NAME))
@@ -105,7 +104,7 @@ class BankHealth:
     `capabilities.fit` only."""
 
     capabilities: StoreCapabilities | None
-    """None when nothing was written, now or before."""
+    """None if the store has never been tested by writing."""
     problems: tuple[str, ...] = ()
 
 
@@ -113,8 +112,8 @@ def validate(bank: StoredBank, chunk_bytes: int = DEFAULT_CHUNK_BYTES) -> BankHe
     """Test credentials, bucket, format, and the requests that a backup will send: some 40 small requests, and one chunk
     of full size written and read.
 
-    Leaves no object behind. Raises what `read` raises; Forbidden (BankNotWritable) when the credentials may read but
-    not write; StoreFull; Unsupported (BankObjectTooLarge, BankCannotLock). Faults of the store itself are in
+    Leaves no object behind. Raises what `validate_reads` raises; Forbidden (BankNotWritable) when the credentials may
+    read but not write; StoreFull; Unsupported (BankObjectTooLarge, BankCannotLock). Faults of the store itself are in
     `problems`.
     """
     _list(bank)
@@ -131,7 +130,7 @@ def validate(bank: StoredBank, chunk_bytes: int = DEFAULT_CHUNK_BYTES) -> BankHe
 
 
 def read(bank: StoredBank, proven: StoreCapabilities | None) -> BankHealth:
-    """As `validate`, but without writing, with three requests; `proven` is the result of an earlier test.
+    """Test credentials, bucket and format with three reads; `proven` is the result of an earlier `validate`.
 
     Raises what `StoredBank.open` raises (which creates a bank where there is none).
     """
@@ -146,13 +145,12 @@ def _health(bank: StoredBank, proven: StoreCapabilities | None) -> BankHealth:
 
 
 def _list(bank: StoredBank) -> None:
-    """Must be the first request: unlike a GET, it distinguishes a missing bucket from refused credentials on every
-    store."""
+    """Send one LIST. Call this first: unlike a GET, it always distinguishes a missing bucket from bad credentials."""
     next(iter(bank.store.list_keys(layout.BANK)), None)
 
 
 def _move_chunk(store: ObjectStore, site: str, size_bytes: int) -> None:
-    """Write and read one object of the maximum size: a proxy before the store may refuse it."""
+    """Write and read one object of the maximum size: a proxy in front of the store may refuse it."""
     key = layout.probe(site, str(uuid.uuid4()))
     head, rest = os.urandom(HEADER_BYTES), os.urandom(size_bytes - HEADER_BYTES)
     with deleted_at_the_end(store, key):
@@ -167,12 +165,12 @@ def _move_chunk(store: ObjectStore, site: str, size_bytes: int) -> None:
 
 @contextmanager
 def naming_missing_rights(bank: StoredBank) -> Iterator[None]:
-    """Replace a Forbidden of a write by one that names the missing rights. Use it after all reads have succeeded: then
-    a refusal means that the S3 keys may only read."""
+    """Replace a Forbidden from a write by one that names the missing permissions. Use it after all reads have
+    succeeded, because only then does a refusal mean that the S3 credentials are read-only."""
     try:
         yield
     except Forbidden as error:
-        if bank.read_only or error.reason in ("BankNotWritable", "BankInUse"):  # a directory has named the cause
+        if bank.read_only or error.reason in ("BankNotWritable", "BankInUse"):  # these already name the cause
             raise
         raise Forbidden(
             f"these S3 credentials may read but not write: {error.message}. To back up they need s3:PutObject and"
@@ -197,19 +195,19 @@ def require_fit(bank: StoredBank) -> None:
 
 
 def _problems(store: ObjectStore, found: StoreCapabilities) -> list[str]:
-    lies = [
-        what
-        for seen, what in (
+    faults = [
+        message
+        for passed, message in (
             (found.read_after_write, "an object just written cannot be read"),
             (found.list_after_write, "an object just written is not listed"),
             (found.delete_visible, "an object just deleted still exists"),
         )
-        if not seen
+        if not passed
     ]
     problems = []
-    if lies:
+    if faults:
         problems.append(
-            f"the store at {store.where()} is not consistent: {', '.join(lies)}; a bank needs one cluster with"
+            f"the store at {store.where()} is not consistent: {', '.join(faults)}; a bank needs one cluster with"
             " read-after-write consistency, not a cache or an asynchronous replica"
         )
     if not found.conditional_put:
@@ -228,7 +226,7 @@ def _problems(store: ObjectStore, found: StoreCapabilities) -> list[str]:
 
 
 def probe(store: ObjectStore, site: str) -> StoreCapabilities:
-    """Write, read, list, create concurrently, and delete. Leaves no object behind unless the store loses the DELETE.
+    """Test the store's consistency and create-only PUTs. Leaves no object behind unless the store loses the DELETE.
 
     Raises what the store raises when a request fails. A request that succeeds with a wrong result is reported in the
     returned value.

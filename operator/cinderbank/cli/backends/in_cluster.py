@@ -1,4 +1,4 @@
-"""Lets the operator do backups and restores: creates VolumeBackups and VolumeRestores, and follows them."""
+"""The cluster backend: creates VolumeBackups and VolumeRestores for the operator, and follows their progress."""
 
 from __future__ import annotations
 
@@ -40,13 +40,13 @@ from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_BACKUP_POLICY, VOLUME_
 from cinderbank.kube.paths import claim_path
 
 UNSEEN_SECONDS = 900
-"""Without --timeout, a command waits so long for the first sign of an operator."""
+"""Without --timeout, how long a command waits for the operator to write any status."""
 SILENT_SECONDS = 24 * 3600
-"""After that, it waits so long for any change. A working operator ends a run without progress sooner (runs/wait_limits.py)."""
+"""How long it then waits for a change. The operator fails a run without progress sooner (runs/wait_limits.py)."""
 
 
 class InCluster:
-    """Implements `Backend`. It reads only what the command needs, as the user may have few rights."""
+    """Implements `Backend`. It reads only what the command needs, because the user may have few permissions."""
 
     is_local, listing_command = False, "cinderbank get points"
 
@@ -69,9 +69,9 @@ class InCluster:
 
     @cached_property
     def _synced(self) -> Synced:
-        """The bank after a new sync of its catalog. `get` changes nothing, and says how old the catalog is instead."""
-        is_left_alone = "kind" in vars(self._arguments) or self._is_without_bank
-        return Synced(self._bank) if is_left_alone else synced(self.cluster, self._bank)
+        """The BackupBank after a catalog sync. `get`, which changes nothing, and `--standby as-is` skip the sync."""
+        skips_sync = "kind" in vars(self._arguments) or self._is_without_bank
+        return Synced(self._bank) if skips_sync else synced(self.cluster, self._bank)
 
     def _listed(self) -> list[BackupRow]:
         read = from_cluster.up_to_standby if self._is_without_bank else from_cluster.in_cluster
@@ -102,7 +102,7 @@ class InCluster:
             return Project(whereabouts(connection), OpenStackCinder(connection).volumes())
 
     def missing_claims(self, names: Sequence[str]) -> list[str]:
-        with suppress(Forbidden):  # a backup does not need the right to read claims
+        with suppress(Forbidden):  # a backup does not need permission to read PVCs
             return [each for each in names if self.cluster.api.get(claim_path(self.namespace, each)) is None]
         return []
 
@@ -131,12 +131,12 @@ class InCluster:
         return Catalog(self._listed(), self._made_elsewhere(), may_lag=True)
 
     def _made_elsewhere(self) -> list[Point]:
-        wanted = BackupSelector(tags=dict(self._arguments.tag), as_of=self._arguments.as_of)
-        return from_cluster.made_elsewhere(self.cluster, self.bank_name, wanted)
+        selector = BackupSelector(tags=dict(self._arguments.tag), as_of=self._arguments.as_of)
+        return from_cluster.made_elsewhere(self.cluster, self.bank_name, selector)
 
     def gaps(self) -> list[Warned]:
-        asked = vars(self._arguments)
-        needs_only_volumes = "kind" in asked or asked.get("claims") or (asked.get("all") and not asked.get("as_of"))
+        given = vars(self._arguments)
+        needs_only_volumes = "kind" in given or given.get("claims") or (given.get("all") and not given.get("as_of"))
         bank, outdated = self._synced
         return [*from_cluster.catalogue_gaps(bank, newest_only=bool(needs_only_volumes)), *outdated]
 
@@ -144,36 +144,36 @@ class InCluster:
         return plan(self.cluster, {label: self._in_own_project(spec) for label, spec in specs.items()})
 
     def _in_own_project(self, spec: Raw) -> Raw:
-        """The volume of a VolumeBackup goes back into its own project, which need not be the default one."""
-        named = view(VolumeRestoreSpec, spec).source.backup_ref
-        if named is None or self._arguments.credentials or not (made_by := self.cluster.get(VOLUME_BACKUP, named.name)):
+        """Return the spec with the credentials of the VolumeBackup that it names, unless --credentials is given."""
+        ref = view(VolumeRestoreSpec, spec).source.backup_ref
+        if ref is None or self._arguments.credentials or not (backup := self.cluster.get(VOLUME_BACKUP, ref.name)):
             return spec
-        return spec | {"cloudCredentialsRef": dict(stored(VolumeBackup(made_by).spec.cloud_credentials_ref))}
+        return spec | {"cloudCredentialsRef": dict(stored(VolumeBackup(backup).spec.cloud_credentials_ref))}
 
     def with_known_backups(self, plans: list[Planned]) -> list[Planned]:
         return self.with_lost(plans)
 
     def with_lost(self, plans: list[Planned]) -> list[Planned]:
-        """Adds a warning for each newer VolumeBackup whose backup is not in this bank, or that an option excludes."""
+        """Add a warning for each newer VolumeBackup whose backup is not in this bank, or that an option excludes."""
         if _has_selector(plans):
-            with suppress(Forbidden):  # a restore does not need the right to list backups
+            with suppress(Forbidden):  # a restore does not need permission to list backups
                 lost = [each.point for each in from_cluster.made_in(self.cluster, self.bank_name) if each.point.fault]
                 lost += self._made_elsewhere()
                 plans = [with_lost(each, lost) for each in plans]
                 if self._is_without_bank or vars(self._arguments).get("site"):
                     catalog = (each.point for each in from_cluster.in_cluster(self.cluster, self.bank_name))
-                    wanted = BackupSelector(tags=dict(self._arguments.tag), as_of=self._arguments.as_of)
-                    plans = [*with_excluded(plans, catalog, wanted)]
+                    selector = BackupSelector(tags=dict(self._arguments.tag), as_of=self._arguments.as_of)
+                    plans = [*with_excluded(plans, catalog, selector)]
         return plans
 
     def require_writable(self, spec: Raw) -> None:
         self.cluster.require_writable([spec])
 
     def prepare(self, kind: str) -> None:
-        """Does nothing: the operator tests the bank, and cleans up."""
+        """Do nothing, because the operator tests the bank and cleans up."""
 
     def unfinished(self, spec: Raw) -> Raw | None:
-        """Returns None: the operator continues its runs without a command."""
+        """Return None, because the operator resumes its runs without a command."""
         return None
 
     def start(self, orders: Sequence[Order], finish: Finish | None = None) -> int:
@@ -190,10 +190,10 @@ class InCluster:
         code = OK
         for raw in named_runs(self.cluster, names):
             is_dry = vars(self._arguments).get("dry_run")
-            why = too_late(raw) if is_dry else cancel(self.cluster, raw)
+            refusal = too_late(raw) if is_dry else cancel(self.cluster, raw)
             if outcome := run_of(raw).status.outcome:
                 say(f"{title(raw)} is already {outcome.phase}")
-            elif why is TooLate.SWAPPING:
+            elif refusal is TooLate.SWAPPING:
                 undo = command(self._arguments, "rollback", "--undo", title(raw))
                 say(f"{title(raw)} cannot be canceled any more, as Pods may use the new volumes. {undo} reverts it.")
                 code = FAILED
@@ -207,7 +207,7 @@ def _has_selector(plans: Iterable[Planned]) -> bool:
 
 
 def named_runs(cluster: Cluster, names: Sequence[str]) -> list[Raw]:
-    """Raises SourceGone, InvalidSpec."""
+    """Return the VolumeBackups and VolumeRestores with these names. Raises SourceGone, InvalidSpec."""
     found = named_objects(cluster, names)
     for raw in found:
         if raw["kind"] not in (VOLUME_BACKUP, VOLUME_RESTORE):
@@ -216,7 +216,7 @@ def named_runs(cluster: Cluster, names: Sequence[str]) -> list[Raw]:
 
 
 def start(cluster: Cluster, bodies: Iterable[Raw], arguments: argparse.Namespace, finish: Finish | None = None) -> int:
-    """Creates the objects, and follows them with --wait or `finish`. Returns the exit code."""
+    """Create the objects, and follow them if --wait, --timeout or `finish` is given. Return the exit code."""
     if vars(arguments).get("dry_run"):
         return _show_only(list(bodies), arguments)
     return _show_start(cluster, map(cluster.create, bodies), arguments, finish)
@@ -252,8 +252,8 @@ def _show_only(bodies: Sequence[Raw], arguments: argparse.Namespace) -> int:
 def _states(
     cluster: Cluster, objects: list[Raw], arguments: argparse.Namespace, began: float | None = None
 ) -> Iterator[list[Raw]]:
-    """Shows and yields the states of the objects, until --timeout has passed since `began`. Without that option it
-    ends when the operator or the API server has been silent for too long."""
+    """Poll the objects, show their progress and yield them, until --timeout has passed since the monotonic time
+    `began`. Without that option, stop when the operator or the API server has been silent for too long."""
     progress = Progress()
     deadline = (time.monotonic() if began is None else began) + (arguments.timeout or float("inf"))
     changed_at = time.monotonic()
@@ -281,7 +281,7 @@ def watch(
     is_done: Callable[[Raw], bool],
     began: float | None = None,
 ) -> list[Raw]:
-    """Shows the progress until each is done, or until --timeout. Returns their last state."""
+    """Show the progress until every object is done or --timeout has passed, and return their last state."""
     for current in _states(cluster, objects, arguments, began):
         if all(map(is_done, current)):
             break
@@ -296,7 +296,7 @@ def follow(
     finish: Finish | None = None,
     all_give_up: Callable[[Sequence[Raw]], bool] = lambda _: False,
 ) -> int:
-    """Shows the progress, and then the results. Returns the exit code."""
+    """Show the progress until each run succeeds or matches `gives_up`. Print the results; return the exit code."""
     running, began = objects, time.monotonic()
     try:
         for current in _states(cluster, objects, arguments):

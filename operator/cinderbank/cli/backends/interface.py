@@ -1,7 +1,4 @@
-"""What `backup`, `restore`, `wait` and `cancel` need from the one who does the work.
-
-in_cluster.py asks the operator; local.py does the work in this process. select.py chooses between them.
-"""
+"""The interface through which `backup`, `restore`, `wait` and `cancel` use the operator or this process."""
 
 from __future__ import annotations
 
@@ -17,14 +14,14 @@ from cinderbank.jobs.job import JobCloud
 from cinderbank.kube.objects import Raw
 
 Finish = Callable[[Sequence[Raw]], int]
-"""Gets the objects when the command stops waiting for them. Returns an exit code."""
+"""A callback that gets the objects when the command stops waiting for them, and returns an exit code."""
 
 
 class Order(NamedTuple):
-    """A backup or restore to begin."""
+    """A backup or restore to start."""
 
     asked: Raw
-    """The spec that the user has asked for. It may select a backup that `body` names by its id."""
+    """The spec that the user requested. It may have a selector where `body` names the backup by its ID."""
     body: Raw
 
 
@@ -40,7 +37,7 @@ class Catalog(NamedTuple):
 
 class Project(NamedTuple):
     whereabouts: str
-    """Cloud, project and region, for people."""
+    """A description of the cloud, project and region, for display."""
     volumes: Sequence[VolumeFacts]
 
 
@@ -56,36 +53,36 @@ class Backend(PlanningBackend, Protocol):
         """The command with which the user lists the backups."""
 
     def cloud(self) -> JobCloud:
-        """Returns the credentials of the cloud, for requests of the command itself."""
+        """Return the cloud credentials, for requests that the command sends itself."""
 
     def project(self) -> Project:
-        """Asks the cloud from this machine. Creates no bank."""
+        """List the project's volumes with a request from this machine. Does not create the bank."""
 
     def missing_claims(self, names: Sequence[str]) -> list[str]:
-        """Returns those of these claims that are known not to exist."""
+        """Return the names of the PVCs among `names` that are known not to exist."""
 
     def policies_of(self, volumes: Sequence[VolumeFacts]) -> dict[str, list[str]]:
-        """Returns the names of the policies that select each of these volumes, by its id."""
+        """Return the names of the policies that select each volume, by volume ID."""
 
     def server_backups(self, names: Sequence[str]) -> dict[str, Raw]:
-        """Returns source, server and set of a VolumeBackup for each volume of these servers."""
+        """Return the VolumeBackup fields `source`, `server` and `set` for each volume of these servers."""
 
     def catalogue(self) -> Catalog: ...
 
     def require_writable(self, spec: Raw) -> None:
-        """Raises InvalidSpec if the bank of this backup is known to accept no backups. Changes nothing."""
+        """Raise InvalidSpec if the bank of this backup is known to accept no backups. Changes nothing."""
 
     def prepare(self, kind: str) -> None:
-        """Gets ready to start runs of this kind. Comes before `unfinished` and `start`, and never in a dry run."""
+        """Prepare to start runs of this kind. Call it before `unfinished` and `start`, and never in a dry run."""
 
     def start(self, orders: Sequence[Order], finish: Finish | None = None) -> int:
-        """Begins the runs, shows them, and returns the exit code. With `finish` it always waits for them."""
+        """Start the runs, print them, and return the exit code. With `finish`, always wait for them."""
 
     def restore(self, plan: RestorePlan, finish: Finish | None) -> int:
-        """Like `start`, for the restores of a plan."""
+        """Start the restores of a plan in the same way as `start`."""
 
     def wait(self, names: Sequence[str]) -> int:
-        """Shows the progress of these runs until they have ended. Returns the exit code."""
+        """Show the progress of the named runs until they have ended, and return the exit code."""
 
     def cancel(self, names: Sequence[str]) -> int:
-        """Returns the exit code."""
+        """Cancel the named runs, and return the exit code."""

@@ -1,7 +1,7 @@
-"""Does backups and restores without Kubernetes: with a bank file, the command does the operator's work itself.
+"""The backend without Kubernetes: the command runs the operator's reconciliation itself.
 
-A command that asks for the same as an unfinished run continues that run. If that is a backup of older data, a new backup
-follows it. docs/bank-cli.md describes the signals.
+A command with the same request as an unfinished run resumes that run. If the run is a backup of older data, a new
+backup follows it. docs/bank-cli.md describes the signals.
 """
 
 from __future__ import annotations
@@ -63,13 +63,13 @@ CREDENTIALS = LOCAL_CREDENTIALS
 
 AT_ONCE = 4
 PLANS_AT_ONCE = 100
-"""Each holds an open file."""
+"""Each plan holds an open file."""
 EARLIER_CLEAN_UP_SECONDS = 60.0
-"""A clean-up that an earlier command has not finished delays new work at most so long."""
+"""The longest time for which the unfinished clean-up of an earlier command delays new work."""
 
 
 class Local:
-    """Implements `Backend`. It opens cloud and bank when they are first needed, so wrong arguments create no bank."""
+    """Implements `Backend`. It opens the cloud and the bank on first use, so invalid arguments create no bank."""
 
     is_local = True
     bank_name, credentials, namespace, listing_command = BANK, CREDENTIALS, "", "cinderbank bank list"
@@ -113,13 +113,13 @@ class Local:
 
     @cached_property
     def _connection(self) -> Connection:
-        _ = self._store  # a wrong bank file costs no login
+        _ = self._store  # detect an invalid bank file before logging in
         if signal.getsignal(signal.SIGTERM) is signal.SIG_DFL:  # so that the files with the secrets of jobs are deleted
             signal.signal(signal.SIGTERM, lambda *_: sys.exit(INTERRUPTED))
         return self._stack.enter_context(connected(self._cloud))
 
     def _open(self, *, creates: bool = False) -> tuple[Site, RunFolder]:
-        """Opens the cloud, the bank, and the folder with the runs between these two."""
+        """Open the cloud, the bank, and the folder with the run records for this pair. The result is cached."""
         if self._opened is None:
             connection = self._connection
             at = vars(self._arguments).get("at")
@@ -129,16 +129,17 @@ class Local:
                 return JobAccess(self._file.for_job(bank), self._cloud, renewal_seconds=RENEWAL_SECONDS)
 
             site = Site(connection, bank, access(), self._stack.enter_context(private_folder()), access)
-            # With other credentials a run would not see its temporary resources, and would take them for deleted.
+            # In another project, a run would not find its temporary resources, and would consider them deleted.
             project = (connection.session.get_project_id(), connection.block_storage.get_endpoint())
-            # Runs of the bank as it is cannot continue in the bank as it was.
-            which = (project, bank.open().bank_id, bank.site, *(["past"] if bank.at else []))
-            name = hashlib.sha256(repr(which).encode()).hexdigest()[:16]
+            # A run on the current bank cannot resume on a point-in-time view.
+            identity = (project, bank.open().bank_id, bank.site, *(["past"] if bank.at else []))
+            name = hashlib.sha256(repr(identity).encode()).hexdigest()[:16]
             self._opened = site, self._stack.enter_context(closing(RunFolder(state_folder() / name)))
         return self._opened
 
     def _claim(self, *, backs_up: bool) -> tuple[Site, RunFolder]:
-        """Takes the right to write to a directory before a run needs it. Restores go on without it, and without pins."""
+        """Open the bank, and lock it if it is a directory. If locking fails, restores continue read-only without
+        pins."""
         site, folder = self._open()
         if isinstance(self._store, FilesystemStore) and not site.bank.read_only:
             try:
@@ -190,29 +191,29 @@ class Local:
 
     def plan(self, specs: Mapping[str, Raw]) -> list[Planned]:
         site, _ = self._open()
-        plans, left = list[Planned](), iter(specs.items())
-        while some := dict(islice(left, PLANS_AT_ONCE)):
+        plans, remaining = list[Planned](), iter(specs.items())
+        while batch := dict(islice(remaining, PLANS_AT_ONCE)):
             with TemporaryDirectory(dir=site.temporary_folder) as path, closing(RunFolder(Path(path))) as folder:
                 runs = folder.begin(
-                    [(spec, new(VOLUME_RESTORE, "plan", spec | {"dryRun": True})) for spec in some.values()]
+                    [(spec, new(VOLUME_RESTORE, "plan", spec | {"dryRun": True})) for spec in batch.values()]
                 )
                 self._use_ceph(runs)
                 for _pause in work(site, runs, len(runs)):
                     pass
-                plans += (Planned(label, run.raw) for label, run in zip(some, runs, strict=True))
+                plans += (Planned(label, run.raw) for label, run in zip(batch, runs, strict=True))
         return plans
 
     def with_known_backups(self, plans: list[Planned]) -> list[Planned]:
-        """Adds nothing: only the bank tells of backups."""
+        """Return the plans unchanged, because without a cluster only the bank records backups."""
         return plans
 
     def require_writable(self, spec: Raw) -> None:
         if self._file.read_only or self._file.at:
-            has = "`at`" if self._file.at else "readOnly: true"
-            raise InvalidSpec(f"the bank configuration file has {has}; remove that to back up", reason="BankReadOnly")
+            key = "`at`" if self._file.at else "readOnly: true"
+            raise InvalidSpec(f"the bank configuration file has {key}; remove that to back up", reason="BankReadOnly")
 
     def prepare(self, kind: str) -> None:
-        """Tests the store, and cleans up after earlier commands. The first backup creates the bank."""
+        """Test the store, and clean up after earlier commands. The first backup creates the bank."""
         self._open(creates=kind == VOLUME_BACKUP)
         site, folder = self._claim(backs_up=kind == VOLUME_BACKUP)
         if kind == VOLUME_RESTORE:
@@ -223,12 +224,12 @@ class Local:
         _clean_up_earlier(site, folder)
 
     def unfinished(self, spec: Raw) -> Raw | None:
-        if self._earlier is None:  # read once: it is asked for each of thousands of volumes
+        if self._earlier is None:  # cached, because this is called for each of thousands of volumes
             self._earlier = self._open()[1].all()
         return next((run.raw for run in self._earlier if run.serves(spec)), None)
 
     def start(self, orders: Sequence[Order], finish: Finish | None = None) -> int:
-        """Calls `finish` only when all runs have completed: else the same command continues them."""
+        """Execute the runs. Call `finish` only if all complete, because repeating the command resumes the rest."""
         site, folder = self._open()
         if all(each.body["kind"] == VOLUME_BACKUP for each in orders):
             stuck = {_volume_of(run.raw): run for run in crowding(folder.idle(), OpenStackCinder(site.connection))}
@@ -264,7 +265,7 @@ class Local:
 
 
 def _require_fit(bank: StoredBank) -> None:
-    """Tests the store, as the operator does before it uses a BackupBank."""
+    """Test the store, as the operator does before it uses a BackupBank. Raises Unsupported."""
     health = validate(bank)
     if health.capabilities is not None and not health.capabilities.fit:
         raise Unsupported("; ".join(health.problems), reason="BankNotConsistent")
@@ -282,7 +283,7 @@ def _named(folder: RunFolder, names: Sequence[str]) -> list[FileRecords]:
 
 
 def _finish(site: Site, folder: RunFolder, begun: Begun, arguments: argparse.Namespace) -> int:
-    """Works on the runs, prints their results, and returns the exit code."""
+    """Execute the runs, print their results, and return the exit code."""
     runs = list(dict.fromkeys([*begun.outdated, *begun.own]))
     skipped = {title(run.raw): _already_running(run) for run in begun.busy}
     skipped |= {title(run.raw): _left_out(run) for run in begun.stuck}
@@ -290,14 +291,14 @@ def _finish(site: Site, folder: RunFolder, begun: Begun, arguments: argparse.Nam
         say(f"Warning: {problem.message}.")
     for run in runs:
         if started := run.memory.started_at:
-            then = " A new backup of the current data follows." * (run in begun.outdated)
-            say(f"Continuing {title(run.raw)}, which began at {started:%Y-%m-%d %H:%M:%S}Z.{then}")
+            suffix = " A new backup of the current data follows." * (run in begun.outdated)
+            say(f"Continuing {title(run.raw)}, which began at {started:%Y-%m-%d %H:%M:%S}Z.{suffix}")
     try:
         is_interrupted = _show_work(site, runs, arguments.timeout or math.inf)
-        # An outdated backup is no result of this command. It is reported only if it keeps its successor from beginning.
+        # An outdated backup is not a result of this command. It is reported only if it blocks its successor.
         results = [run for run in runs if run not in begun.outdated or run.memory.outcome is None]
         code = report([run.raw for run in results], arguments.output, skipped)
-        # Until all are decided, a repeated command must find the volumes that are restored already.
+        # Until all runs have an outcome, a repeated command must find the volumes that are already restored.
         is_decided = all(run.memory.outcome for run in runs)
         folder.retire([run for run in runs if is_decided or run.is_over])
     finally:
@@ -346,7 +347,7 @@ def _clean_up_earlier(site: Site, folder: RunFolder) -> None:
 
 
 def _show_work(site: Site, runs: Sequence[FileRecords], seconds: float) -> bool:
-    """Works and shows the progress. Returns True if Ctrl-C has canceled the runs. A second one raises KeyboardInterrupt."""
+    """Reconcile the runs for up to `seconds`. Return True if Ctrl-C canceled them; a second Ctrl-C propagates."""
     progress, deadline = Progress(), time.monotonic() + seconds
     is_interrupted = is_canceled = False
 
@@ -355,7 +356,7 @@ def _show_work(site: Site, runs: Sequence[FileRecords], seconds: float) -> bool:
         is_interrupted = True
         signal.signal(signal.SIGINT, signal.default_int_handler)
 
-    before = signal.signal(signal.SIGINT, interrupt)
+    previous_handler = signal.signal(signal.SIGINT, interrupt)
     try:
         with closing(work(site, runs, AT_ONCE)) as pauses:
             for _ in pauses:
@@ -368,19 +369,19 @@ def _show_work(site: Site, runs: Sequence[FileRecords], seconds: float) -> bool:
                 if time.monotonic() > deadline:
                     break
     finally:
-        signal.signal(signal.SIGINT, before)
+        signal.signal(signal.SIGINT, previous_handler)
     return is_interrupted
 
 
 def _say_what_is_left(runs: Sequence[FileRecords], arguments: argparse.Namespace) -> None:
     if runs:
-        given = dict(vars(arguments))
-        if given["bank"] and os.path.isdir(given["bank"]):  # the commands may be run in another directory
-            given["bank"] = Path(given["bank"]).absolute()
-        flags = {"--bank": given["bank"], "--clouds-file": given["clouds"], "--os-cloud": given["cloud"]}
+        values = dict(vars(arguments))
+        if values["bank"] and os.path.isdir(values["bank"]):  # the commands may be run in another directory
+            values["bank"] = Path(values["bank"]).absolute()
+        flags = {"--bank": values["bank"], "--clouds-file": values["clouds"], "--os-cloud": values["cloud"]}
         options = [f"{flag}={value}" for flag, value in flags.items() if value]
         options += [f"--bucket-time={shown(at)}"] if (at := vars(arguments).get("at")) else []
-        words = shlex.join([*(title(run.raw) for run in runs), *options])
+        command_line = shlex.join([*(title(run.raw) for run in runs), *options])
         say("Some work is not finished, and may have temporary resources in the cloud.")
-        say(f"To continue: cinderbank wait {words}")
-        say(f"To clean up: cinderbank cancel {words}")
+        say(f"To continue: cinderbank wait {command_line}")
+        say(f"To clean up: cinderbank cancel {command_line}")

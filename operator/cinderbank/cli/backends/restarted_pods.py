@@ -1,4 +1,4 @@
-"""Waits until the Pods that a swap has deleted are ready again, and says whether they are."""
+"""Waits until the Pods that a rollback has deleted are ready again, and reports the result."""
 
 from __future__ import annotations
 
@@ -16,11 +16,10 @@ from cinderbank.errors import Forbidden, Unavailable, format_names
 from cinderbank.kube.objects import VOLUME_RESTORE, Raw
 
 READY_SECONDS = 600
-"""How long the Pods may take without --timeout."""
 
 
 def wait_for_pods(cluster: Cluster, completed: Sequence[Raw], arguments: argparse.Namespace, began: float) -> int:
-    """Returns the exit code. `began` is the monotonic time from which --timeout counts."""
+    """Wait for the Pods of rolled-back PVCs; return the exit code. --timeout counts from `began` (monotonic)."""
     restores = [ClaimRestore(raw) for raw in completed if raw["kind"] == VOLUME_RESTORE]
     titles = {each.claim: each.title for each in restores if each.is_swap}
     if not titles:
@@ -32,10 +31,10 @@ def wait_for_pods(cluster: Cluster, completed: Sequence[Raw], arguments: argpars
             found = pod_problems(cluster, titles, (each.claim for each in restores if each.swap.restarts_pods))
         except Unavailable as error:
             found = {"the API server": error.message}
-        except Forbidden as error:  # `wait` needs no right to Pods
+        except Forbidden as error:  # `wait` does not need permission to read Pods
             say(f"It is not known whether the Pods run again: {error.message}")
             return OK
-        if not (missing := format_names([f"{name} ({why})" for name, why in found.items() if why])):
+        if not (missing := format_names([f"{name} ({cause})" for name, cause in found.items() if cause])):
             say(f"The Pods are ready again: {format_names(list(found))}." if found else "No Pod uses these PVCs.")
             return OK
         if time.monotonic() > deadline:

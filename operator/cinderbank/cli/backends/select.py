@@ -1,4 +1,4 @@
-"""Chooses where a backup or restore is done, in a cluster or in this process. Has the options for that, and for waiting."""
+"""Chooses between the cluster backend and the local one, and defines the options for that choice and for waiting."""
 
 from __future__ import annotations
 
@@ -69,15 +69,15 @@ SHARED = (SET, WAIT, TIMEOUT, BANK, *CLOUD, *CEPH, CREDENTIALS, *CLUSTER, OUTPUT
 
 
 def request_of(kind: type[R], arguments: argparse.Namespace) -> R:
-    """Converts parsed options to the typed request that client/ takes."""
+    """Convert parsed options to the typed request that client/ takes."""
     return kind(**{each.name: vars(arguments)[each.name] for each in fields(kind) if each.name in vars(arguments)})
 
 
 def is_local(arguments: argparse.Namespace) -> bool:
-    """A bank file, a path, a URL or a cloud among the arguments selects the work without Kubernetes. The variable with
-    the bank file does, unless there is a BackupBank that would do the work. So does the bare name of a directory."""
+    """Return True if the command works without Kubernetes: the arguments name a bank file, path, URL or cloud. The bank
+    file variable and a bare directory name count too, unless a BackupBank would do the work."""
     if _means_directory(arguments):
-        arguments.bank = f"./{arguments.bank}"  # as suggested commands need it
+        arguments.bank = f"./{arguments.bank}"  # suggested commands need the explicit path
     if arguments.clouds or arguments.cloud or is_without_cluster(arguments.bank or ""):
         return True
     if not os.environ.get(FILE_VARIABLE) or any(vars(arguments).get(each) for each in _CHOOSE_CLUSTER):
@@ -88,7 +88,7 @@ def is_local(arguments: argparse.Namespace) -> bool:
 
 
 def _means_directory(arguments: argparse.Namespace) -> bool:
-    """A BackupBank goes before a directory of its name, which may be a copy of it."""
+    """Return True if --bank is a bare directory name. A BackupBank of that name wins: the directory may be a copy."""
     name = arguments.bank
     if not name or is_without_cluster(name) or not os.path.isdir(name):
         return False
@@ -108,7 +108,6 @@ def _means_directory(arguments: argparse.Namespace) -> bool:
 
 
 def refuse_at_in_cluster(arguments: argparse.Namespace) -> None:
-    """Raises InvalidSpec."""
     if (at := vars(arguments).get("at")) and not is_local(arguments):
         raise InvalidSpec(
             "in a cluster, --bucket-time is a setting of the BackupBank. Create a second BackupBank for the bucket with"
@@ -118,7 +117,6 @@ def refuse_at_in_cluster(arguments: argparse.Namespace) -> None:
 
 
 def refuse_ceph_in_cluster(arguments: argparse.Namespace) -> None:
-    """Raises InvalidSpec."""
     if (option := first_ceph_option(arguments)) and not is_local(arguments):
         raise InvalidSpec(
             f"{option} applies only without Kubernetes; add --bank FILE, or remove it. In a cluster, the operator gets"
@@ -144,7 +142,7 @@ def _has_backup_bank(arguments: argparse.Namespace) -> bool:
 
 @contextmanager
 def backend_of(arguments: argparse.Namespace) -> Iterator[Backend]:
-    """Raises InvalidSpec."""
+    """Yield the local or the cluster backend, as the arguments select. Raises InvalidSpec."""
     refuse_at_in_cluster(arguments)
     refuse_ceph_in_cluster(arguments)
     if is_local(arguments):

@@ -10,5 +10,5 @@ VERBS = {name: each for name, each in registry.below("bank").items() if each.mod
 
 
 def run(argv: Sequence[str]) -> int:
-    """Runs one verb and returns its exit code."""
+    """Run a subcommand of `cinderbank bank` and return its exit code."""
     return dispatch.run(["bank", *argv])

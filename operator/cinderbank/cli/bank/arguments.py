@@ -1,4 +1,4 @@
-"""The arguments that several verbs of `cinderbank bank` have."""
+"""The options that several subcommands of `cinderbank bank` share."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ BACKUP_ID = text(layout.is_backup_id, "backup ID (26 letters and digits)")
 KEY_ID = text(layout.is_kek_id, "key ID (16 hex digits, as shown by `key list`)")
 
 DEFAULT_WORKERS = max(4, os.cpu_count() or 1)
-"""Without --workers, an export reads about so many chunks at once from a store nearby."""
+"""Without --workers, an export reads about this many chunks in parallel from a nearby object store."""
 BACKUP = Option("backup", type=BACKUP_ID, metavar="BACKUP_ID", help="ID of the backup")
 BACKUPS = Option("backup", type=BACKUP_ID, metavar="BACKUP_ID", nargs="+", help="ID of a backup")
 SITE = Option("--site", type=SITE_NAME, help="site that wrote the backup; needed when several sites have this ID")
@@ -56,16 +56,15 @@ FILTER = (
     ),
     Option("--until", type=moment, metavar="TIME", help="only backups started before this time"),
 )
-"""The options that select backups."""
 
 
 def volumes_of(bank: StoredBank, given: str, site: str | None) -> list[VolumeId]:
-    """The ids that --volume stands for: a name goes from a volume to its restored one. Raises SourceGone."""
+    """Return the volume IDs that --volume matches. A restored volume may share the name. Raises SourceGone."""
     return [VolumeId(given.lower())] if layout.is_uuid(given.lower()) else volumes_called(bank, given, site)
 
 
 def filters_of(arguments: argparse.Namespace, bank: StoredBank) -> list[Filter]:
-    """Returns one for each volume that --volume names, and says how the times were understood. Raises SourceGone."""
+    """Return a filter for each volume that --volume matches, and print the parsed time limits. Raises SourceGone."""
     for word, limit in (("since", arguments.since), ("before", arguments.until)):
         if limit:
             print(f"Only backups started {word} {told(limit)}.", file=sys.stderr)
@@ -74,7 +73,7 @@ def filters_of(arguments: argparse.Namespace, bank: StoredBank) -> list[Filter]:
 
 
 def filter_of(arguments: argparse.Namespace, bank: StoredBank | None = None) -> Filter:
-    """Without `bank`, --volume must be an id. Raises SourceGone, InvalidSpec."""
+    """Return one filter. Without `bank`, --volume must be an ID. Raises SourceGone, or InvalidSpec if ambiguous."""
     if bank is None:
         return Filter(arguments.site, arguments.volume, arguments.since, arguments.until)
     first, *others = filters_of(arguments, bank)

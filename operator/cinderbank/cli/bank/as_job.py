@@ -1,4 +1,4 @@
-"""Checks and collections as the operator runs them, in `cinderbank job`."""
+"""Runs the operator's checks and garbage collections in `cinderbank job`."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ PROGRESS_SECONDS = 0.5
 
 
 def run_check(request: CheckRequest, bank: StoredBank, tell: Callable[[CheckProgress], None]) -> CheckEnded:
-    """Run a check. `tell` is called at most twice a second. Raises what a check raises."""
+    """Check the bank, passing the progress to `tell` at most twice a second. Raises what `Checker.run` raises."""
     plan = Plan(
         Level(request.level),
         backup_id=request.backup_id,
@@ -41,8 +41,8 @@ def run_check(request: CheckRequest, bank: StoredBank, tell: Callable[[CheckProg
         workers=None,
     )
     examples: list[DamagedBackup] = []
-    flaws: list[str] = []
-    told_at = -PROGRESS_SECONDS
+    defects: list[str] = []
+    reported_at = -PROGRESS_SECONDS
 
     def on_verdict(verdict: Verdict) -> None:
         if verdict.outcome is not Outcome.OK and len(examples) < MAX_EXAMPLES:
@@ -57,28 +57,28 @@ def run_check(request: CheckRequest, bank: StoredBank, tell: Callable[[CheckProg
             )
             examples.append(example)
 
-    def on_flaw(flaw: Defect) -> None:
-        if len(flaws) < MAX_PROBLEMS // 2:
-            flaws.append(flaw.problem)
+    def on_defect(defect: Defect) -> None:
+        if len(defects) < MAX_PROBLEMS // 2:
+            defects.append(defect.problem)
 
-    def on_progress(tally: CheckProgress) -> None:
-        nonlocal told_at
-        tally.examples = tuple(examples)
+    def on_progress(progress: CheckProgress) -> None:
+        nonlocal reported_at
+        progress.examples = tuple(examples)
         now = time.monotonic()
-        if now - told_at >= PROGRESS_SECONDS:
-            told_at = now
-            tell(tally)
+        if now - reported_at >= PROGRESS_SECONDS:
+            reported_at = now
+            tell(progress)
 
     bank.open()
-    checker = Checker(bank, plan, on_verdict, on_flaw, on_progress)
-    ended = checker.run()
-    ended.flaws_unchecked += len(checker.ledger.unreadable)  # they may name damage that this level does not find
-    found = [each[:MAX_PROBLEM_CHARACTERS] for each in (*flaws, *checker.problems)]
-    return CheckEnded(ended, tuple(found[:MAX_PROBLEMS]))
+    checker = Checker(bank, plan, on_verdict, on_defect, on_progress)
+    totals = checker.run()
+    totals.flaws_unchecked += len(checker.ledger.unreadable)  # they may report damage that this level misses
+    problems = [each[:MAX_PROBLEM_CHARACTERS] for each in (*defects, *checker.problems)]
+    return CheckEnded(totals, tuple(problems[:MAX_PROBLEMS]))
 
 
 def run_collection(request: CollectionRequest, bank: StoredBank) -> CollectionEnded | JobFailed:
-    """Run a collection. Raises what `StoredBank.open` raises."""
+    """Run garbage collection, and return its totals or why it was refused. Raises what `StoredBank.open` raises."""
     bank.require_writable()
     require_fit(bank)
     rules = CollectRules(dry_run=False, max_delete_percent=request.max_delete_percent)
@@ -96,5 +96,5 @@ def run_collection(request: CollectionRequest, bank: StoredBank) -> CollectionEn
 
 
 def kept_message(volume: KeptVolume) -> str:
-    """Why a volume keeps its space, with the command that helps."""
+    """Explain why garbage collection freed no space of a volume, and which command fixes that."""
     return f"no space of volume {volume.volume_id} at site {volume.site} was freed: {volume.message}"

@@ -41,7 +41,7 @@ IN_THE_PAST = (
 
 
 def _level(text: str) -> tuple[Level, float]:
-    """Parse a level; returns it, and the percentage of a sample."""
+    """Parse --level into the level and the percentage of chunks to sample."""
     name, _, percent = text.partition("=")
     try:
         if name == Level.SAMPLE:
@@ -105,16 +105,16 @@ def check(arguments: argparse.Namespace) -> int:
         raise InvalidSpec("--forget-difference needs a BACKUP_ID")
     level, percent = (Level.FULL, 100.0) if arguments.forget_difference else arguments.level
     seed = secrets.randbelow(2**32) if arguments.seed is None else arguments.seed
-    found: list[dict[str, Any]] = []
-    flaws: list[Defect] = []
+    rows: list[dict[str, Any]] = []
+    defects: list[Defect] = []
 
     def on_verdict(verdict: Verdict) -> None:
         if verdict.outcome is not Outcome.OK or arguments.ok:
-            found.append(_verdict_document(verdict))
+            rows.append(_verdict_document(verdict))
 
-    def on_flaw(flaw: Defect) -> None:
-        if len(flaws) < MAX_TOLD_FLAWS:
-            flaws.append(flaw)
+    def on_defect(defect: Defect) -> None:
+        if len(defects) < MAX_TOLD_FLAWS:
+            defects.append(defect)
 
     def on_progress(tally: CheckProgress) -> None:
         done = f"{tally.backups} backups, {tally.damaged} damaged"
@@ -122,18 +122,18 @@ def check(arguments: argparse.Namespace) -> int:
 
     with formats.Bar() as bar, open_bank(arguments.bank, writes=True, at=vars(arguments).get("at")) as bank:
         plan = Plan(level, filter_of(arguments, bank), arguments.backup, percent, seed, arguments.workers)
-        checker = Checker(bank, plan, on_verdict, on_flaw, on_progress)
-        with _differences(bank, arguments) as forgotten:
+        checker = Checker(bank, plan, on_verdict, on_defect, on_progress)
+        with _differences(bank, arguments) as cleared:
             tally = checker.run()
     if arguments.output == "json":
-        told = [flaw_document(flaw) for flaw in flaws]
-        formats.print_json({"backups": found, "flaws": told, "summary": _summary(checker), **forgotten})
+        documents = [flaw_document(defect) for defect in defects]
+        formats.print_json({"backups": rows, "flaws": documents, "summary": _summary(checker), **cleared})
     else:
-        if formats.print_table("backupID site volumeID outcome problem lostBytes", found):
+        if formats.print_table("backupID site volumeID outcome problem lostBytes", rows):
             print()
-        _print_tally(checker, flaws)
-        if forgotten:
-            print(f"{forgotten['forgotten']} differences cleared that drills had found in {arguments.backup}")
+        _print_tally(checker, defects)
+        if cleared:
+            print(f"{cleared['forgotten']} differences cleared that drills had found in {arguments.backup}")
     if tally.damaged or tally.flaws:
         return DAMAGED
     return UNCHECKED if tally.unchecked or tally.flaws_unchecked or checker.ledger.unreadable else OK
@@ -141,7 +141,7 @@ def check(arguments: argparse.Namespace) -> int:
 
 @contextmanager
 def _differences(bank: StoredBank, arguments: argparse.Namespace) -> Iterator[dict[str, Any]]:
-    """Yields the fields that --forget-difference adds to the result. They are filled in after the check."""
+    """Yield a dict that, with --forget-difference, is filled on exit with how many drill reports the check cleared."""
     fields: dict[str, Any] = {}
     if not arguments.forget_difference:
         yield fields
@@ -149,12 +149,12 @@ def _differences(bank: StoredBank, arguments: argparse.Namespace) -> Iterator[di
     bank.require_writable()
     key = find_seal(bank, arguments.backup, arguments.site).key
 
-    def reports() -> set[str]:
+    def drill_reports() -> set[str]:
         return {name for name, damage in DamageLog.read(bank.store).drills.items() if key.session in damage.backups}
 
-    before = reports()
+    before = drill_reports()
     yield fields
-    fields.update(backupID=key.backup_id, site=key.site, by=bank.site, forgotten=len(before - reports()))
+    fields.update(backupID=key.backup_id, site=key.site, by=bank.site, forgotten=len(before - drill_reports()))
 
 
 def _verdict_document(verdict: Verdict) -> dict[str, Any]:
@@ -198,13 +198,13 @@ def flaw_document(flaw: Defect) -> dict[str, Any]:
     }
 
 
-def _print_tally(checker: Checker, flaws: Sequence[Defect]) -> None:
+def _print_tally(checker: Checker, defects: Sequence[Defect]) -> None:
     tally, plan = checker.tally, checker.plan
-    for flaw in flaws:
-        print(clean(flaw.problem))
-    if tally.flaws + tally.flaws_unchecked > len(flaws):
+    for defect in defects:
+        print(clean(defect.problem))
+    if tally.flaws + tally.flaws_unchecked > len(defects):
         print("and more; `cinderbank bank repair` lists them all")
-    if flaws:
+    if defects:
         print()
     level = plan.level.value
     if plan.level is Level.SAMPLE:

@@ -74,29 +74,29 @@ def copy(arguments: argparse.Namespace) -> int:
         open_store(arguments.target) as (file, store),
     ):
         # Everything is checked first, so that nothing is created or copied when one backup is refused.
-        found = [open_backup(source, each, arguments.site).manifest for each in arguments.backup]
-        sites = dict.fromkeys(each.description.site for each in found)
-        targets = {site: _target(file, store, site, found, arguments) for site in sites}
+        originals = [open_backup(source, each, arguments.site).manifest for each in arguments.backup]
+        sites = dict.fromkeys(each.description.site for each in originals)
+        targets = {site: _target(file, store, site, originals, arguments) for site in sites}
         for site, target in targets.items():
             refuse_wrong_pair(site, source, target)
         for target in targets.values():
             require_fit(target)
-        copied = [_copy(each.description, source, targets[each.description.site], arguments) for each in found]
+        copied = [_copy(each.description, source, targets[each.description.site], arguments) for each in originals]
     columns = "backupID site volumeID sizeBytes storedBytes sharedBytes copyID"
     formats.print_result(arguments.output, {"backups": copied}, columns, copied)
     return OK
 
 
 def _as_site(file: BankFile, site: str) -> BankFile:
-    """A directory without a site of its own takes that of each backup. Its permissions do not tell sites apart."""
-    is_free = file.directory is not None and "site" not in file.model_fields_set
-    return file.model_copy(update={"site": site}) if is_free else file
+    """Set `site` for a directory bank that has none configured. File permissions do not distinguish sites."""
+    has_no_site = file.directory is not None and "site" not in file.model_fields_set
+    return file.model_copy(update={"site": site}) if has_no_site else file
 
 
 def _target(
     file: BankFile, store: Store, site: str, originals: Sequence[Manifest], arguments: argparse.Namespace
 ) -> StoredBank:
-    """Open the target bank for the backups of `site`. A new one is created only if it would accept all these backups."""
+    """Open the target bank for the backups of `site`. A new bank is created only if it would accept all `originals`."""
     try:
         return opened_bank(_as_site(file, site), store, writes=True, creates=False)
     except InvalidSpec as error:
@@ -125,26 +125,26 @@ def _show(arguments: argparse.Namespace) -> int:
 
 
 def _copy(
-    about: BackupDescription, source: StoredBank, target: StoredBank, arguments: argparse.Namespace
+    backup: BackupDescription, source: StoredBank, target: StoredBank, arguments: argparse.Namespace
 ) -> dict[str, Any]:
-    def tell(progress: TransferProgress) -> None:
-        share = 100 * progress.bytes_processed / progress.bytes_total
+    def show_progress(progress: TransferProgress) -> None:
+        percent = 100 * progress.bytes_processed / progress.bytes_total
         rate = shown_bytes(int(progress.rate_bytes_per_second))
-        bar.tell(share, f"{about.backup_id}  {rate}/s" if progress.rate_bytes_per_second else about.backup_id)
+        bar.tell(percent, f"{backup.backup_id}  {rate}/s" if progress.rate_bytes_per_second else backup.backup_id)
 
-    copy_id = UlidMint(SystemClock()).mint_backup_id() if arguments.new_id else about.backup_id
-    transfer = CopyTransfer(about.site, about.backup_id, BackupId(copy_id), about.size_bytes, arguments.allow_plain)
+    copy_id = UlidMint(SystemClock()).mint_backup_id() if arguments.new_id else backup.backup_id
+    transfer = CopyTransfer(backup.site, backup.backup_id, BackupId(copy_id), backup.size_bytes, arguments.allow_plain)
     with formats.Bar() as bar:
-        made = run_copy(transfer, source, target, ProgressMeter(about.size_bytes, tell))
+        manifest = run_copy(transfer, source, target, ProgressMeter(backup.size_bytes, show_progress))
     return {
-        "backupID": about.backup_id,
-        "copyID": made.description.backup_id,
-        "bankID": made.bank_id,
-        "site": about.site,
-        "volumeID": about.volume_id,
-        "sizeBytes": made.description.size_bytes,
-        "storedBytes": made.description.stored_bytes,
-        "sharedBytes": made.description.reused_bytes,
-        "encrypted": made.hash_key is not None,
-        "contentHash": made.description.content_hash,
+        "backupID": backup.backup_id,
+        "copyID": manifest.description.backup_id,
+        "bankID": manifest.bank_id,
+        "site": backup.site,
+        "volumeID": backup.volume_id,
+        "sizeBytes": manifest.description.size_bytes,
+        "storedBytes": manifest.description.stored_bytes,
+        "sharedBytes": manifest.description.reused_bytes,
+        "encrypted": manifest.hash_key is not None,
+        "contentHash": manifest.description.content_hash,
     }

@@ -30,16 +30,16 @@ def delete(arguments: argparse.Namespace) -> int:
       cinderbank bank delete 01JD8X4V7Q2M5N9R3T6W0YZABC --bank bank.yaml --yes
     """
     with open_bank(arguments.bank, writes=True) as bank:
-        # All ids are checked first, so that nothing is deleted when one is wrong.
+        # All IDs are checked first, so that nothing is deleted when one is wrong.
         found = [_find(bank, backup_id, arguments.site) for backup_id in arguments.backup]
         _refuse_those_with_objects(arguments)
         if arguments.yes:
             require_fit(bank)
             for row, _ in found:
                 bank.require_own(row["site"])
-            for row, left in found:
-                delete_until_done(bank, row["site"], row["backupID"], left)
-        held = held_space(bank.store) if arguments.yes else ""
+            for row, traces in found:
+                delete_until_done(bank, row["site"], row["backupID"], traces)
+        hint = held_space(bank.store) if arguments.yes else ""
     rows = [row for row, _ in found]
     if arguments.output == "json":
         formats.print_json({"deleted": arguments.yes, "backups": rows})
@@ -47,43 +47,43 @@ def delete(arguments: argparse.Namespace) -> int:
         formats.print_table("backupID site volumeID storedBytes", rows)
         for row in rows:
             if row["found"] is not None:
-                left_over = ", ".join(row["found"])
-                print(f"{row['backupID']} is not a complete backup; only this is left of it: {left_over}")
+                parts = ", ".join(row["found"])
+                print(f"{row['backupID']} is not a complete backup; only this is left of it: {parts}")
     if not arguments.yes:
         print("nothing was deleted; add --yes to delete these permanently", file=sys.stderr)
         return OK if arguments.dry_run else USAGE
     print(f"deleted {len(rows)} backup{'s' * (len(rows) > 1)}", file=sys.stderr)
-    if held:
-        print(held, file=sys.stderr)
+    if hint:
+        print(hint, file=sys.stderr)
     return OK
 
 
 def _refuse_those_with_objects(arguments: argparse.Namespace) -> None:
-    """Only the object knows of a hold, and it would go on calling the backup good."""
+    """Refuse backups that have a VolumeBackup: it may have a hold, and would keep reporting the backup as good."""
     objects = objects_of(arguments.bank)
-    if taken := [objects[each] for each in arguments.backup if each in objects]:
-        raise InvalidSpec(f"{taken[0]} represents this backup; `cinderbank delete {taken[0]}` deletes both")
+    if managed := [objects[each] for each in arguments.backup if each in objects]:
+        raise InvalidSpec(f"{managed[0]} represents this backup; `cinderbank delete {managed[0]}` deletes both")
 
 
 def _find(bank: StoredBank, backup_id: BackupId, site: str | None) -> tuple[dict[str, Any], FoundSession | None]:
-    """Find a backup to delete, or what is left of one."""
+    """Return the output row of a backup, and its remains if it has no readable commit record."""
     row: dict[str, Any] = {"backupID": backup_id}
     try:
-        sealed = find_seal(bank, backup_id, site)
+        committed = find_seal(bank, backup_id, site)
     except (SourceGone, DataCorrupt) as error:
         if error.reason == "BackupAmbiguous":
             raise
-        left = find_traces_anywhere(bank.store, backup_id, site)
-        row |= {"site": left.site, "volumeID": left.volume_id, "sizeBytes": None}
-        return {**row, "storedBytes": None, "found": list(left.found)}, left
-    about = sealed.seal
-    row |= {"site": sealed.key.site, "volumeID": sealed.key.volume_id}
-    row |= {"sizeBytes": about.size_bytes, "storedBytes": about.stored_bytes, "found": None}
+        traces = find_traces_anywhere(bank.store, backup_id, site)
+        row |= {"site": traces.site, "volumeID": traces.volume_id, "sizeBytes": None}
+        return {**row, "storedBytes": None, "found": list(traces.found)}, traces
+    record = committed.seal
+    row |= {"site": committed.key.site, "volumeID": committed.key.volume_id}
+    row |= {"sizeBytes": record.size_bytes, "storedBytes": record.stored_bytes, "found": None}
     return row, None
 
 
-def delete_until_done(bank: StoredBank, site: str, backup_id: BackupId, left: FoundSession | None = None) -> None:
-    """Deletes a backup of the bank's own site, or what is `left` of one. Each step does a limited amount of work."""
-    step = bank.discard if left is not None and begin_deletion(bank.store, left, bank.keys) is None else bank.delete
+def delete_until_done(bank: StoredBank, site: str, backup_id: BackupId, traces: FoundSession | None = None) -> None:
+    """Delete a backup of this site, or its remains if they are given. Each step does a limited amount of work."""
+    step = bank.discard if traces is not None and begin_deletion(bank.store, traces, bank.keys) is None else bank.delete
     while not step(site, backup_id):
         pass

@@ -1,7 +1,4 @@
-"""`cinderbank bank export`: writes the content of a backup to a file, a device or a pipe.
-
-Threads fetch chunks ahead and check them; the main thread writes them in order.
-"""
+"""The command `cinderbank bank export`."""
 
 from __future__ import annotations
 
@@ -86,21 +83,21 @@ def export(arguments: argparse.Namespace) -> int:
         destination = _destination(arguments.file, arguments.overwrite, file.local_paths())
         bank = opened_bank(file, store, writes=True, creates=False, at=vars(arguments).get("at"))
         if not layout.is_backup_id(arguments.backup):
-            if arguments.salvage:  # a search passes over damaged backups
+            if arguments.salvage:  # a search by name skips damaged backups
                 raise InvalidSpec(f"--salvage needs a backup ID (26 letters and digits), not {arguments.backup!r}")
             arguments.site, arguments.backup = _newest(bank, arguments.backup, arguments.site)
             print(f"The newest backup is {arguments.backup} of site {arguments.site}.", file=sys.stderr)
         return (_salvage if arguments.salvage else _export)(bank, destination, arguments)
 
 
-def _newest(bank: StoredBank, given: str, site: str | None) -> tuple[str, BackupId]:
-    """Raises InvalidSpec for what seems to be a mistyped backup id, else as `newest_backup`."""
+def _newest(bank: StoredBank, volume: str, site: str | None) -> tuple[str, BackupId]:
+    """Return the site and ID of a volume's newest backup. Raises InvalidSpec for what looks like a mistyped ID."""
     try:
-        return newest_backup(bank, given, "", site)
+        return newest_backup(bank, volume, "", site)
     except SourceGone as error:
-        if error.reason in ("NoBackupFits", "SelectorTooWide") and re.fullmatch("[0-9][0-9A-Za-z]{19,29}", given):
+        if error.reason in ("NoBackupFits", "SelectorTooWide") and re.fullmatch("[0-9][0-9A-Za-z]{19,29}", volume):
             raise InvalidSpec(
-                f"{given!r} is not a valid backup ID (26 letters and digits), and no volume of that name was found."
+                f"{volume!r} is not a valid backup ID (26 letters and digits), and no volume of that name was found."
                 " `cinderbank bank list` lists the backups"
             ) from error
         raise
@@ -108,50 +105,51 @@ def _newest(bank: StoredBank, given: str, site: str | None) -> tuple[str, Backup
 
 def _export(bank: StoredBank, destination: Destination, arguments: argparse.Namespace) -> int:
     backup = open_backup(bank, arguments.backup, arguments.site)
-    about = backup.manifest.description
+    description = backup.manifest.description
 
     with (
-        destination.open(about.size_bytes) as sink,
-        bank.pinned(partial(bank.pin, about.site, about.backup_id)),
+        destination.open(description.size_bytes) as sink,
+        bank.pinned(partial(bank.pin, description.site, description.backup_id)),
         Bar() as bar,
-        way_out_of_damage(about.site, about.backup_id),
+        way_out_of_damage(description.site, description.backup_id),
     ):
         export = Export(
             backup.geometry, pieces_of(backup), sink, arguments.workers or backup.flight(DEFAULT_WORKERS + 2)
         )
-        export.write_all(lambda done: bar.tell_bytes(done, about.size_bytes))
+        export.write_all(lambda done: bar.tell_bytes(done, description.size_bytes))
         sink.keep()
-    _tell(destination.messages, arguments, about.size_bytes, about, None)
+    _tell(destination.messages, arguments, description.size_bytes, description, None)
     return OK
 
 
 def _salvage(bank: StoredBank, destination: Destination, arguments: argparse.Namespace) -> int:
-    left = find_traces_anywhere(bank.store, arguments.backup, arguments.site)
-    if left.volume_id is None:
-        left = replace(left, volume_id=arguments.volume or _volume(bank, left))
+    """Export what can still be read of a damaged backup. Return DAMAGED if any data is lost or unverified."""
+    session = find_traces_anywhere(bank.store, arguments.backup, arguments.site)
+    if session.volume_id is None:
+        session = replace(session, volume_id=arguments.volume or _volume(bank, session))
 
-    with bank.pinned(partial(bank.pin_remains, BaseRef(left.site, left.backup_id, left.volume_id))):
-        remains = BackupSalvage(bank.store, left, bank.keys)
+    with bank.pinned(partial(bank.pin_remains, BaseRef(session.site, session.backup_id, session.volume_id))):
+        remains = BackupSalvage(bank.store, session, bank.keys)
         size_bytes = remains.geometry.size_bytes
         with destination.open(size_bytes) as sink, Bar() as bar:
             salvage = Salvage(remains, sink, arguments.workers or _flight_of_remains(bank, remains))
             salvage.write_all(lambda done: bar.tell_bytes(done, size_bytes))
             sink.keep()
-    about = None if remains.manifest is None else remains.manifest.description
-    _tell(destination.messages, arguments, size_bytes, about, salvage)
+    description = None if remains.manifest is None else remains.manifest.description
+    _tell(destination.messages, arguments, size_bytes, description, salvage)
     return DAMAGED if salvage.lost or salvage.unproven else OK
 
 
 def _flight_of_remains(bank: StoredBank, remains: BackupSalvage) -> ChunkPool:
-    # Any chunk may turn out to have patches.
+    # Half the usual memory limit, because any chunk may turn out to have patches.
     chunk_bytes = remains.geometry.chunk_bytes
     return ChunkPool(lines_of(bank.store), chunk_bytes, DEFAULT_WORKERS + 2, most_chunks(chunk_bytes, ROOM_BYTES // 2))
 
 
-def _volume(bank: StoredBank, left: FoundSession) -> VolumeId | None:
-    """Find the volume by the backups that have borrowed from this one."""
+def _volume(bank: StoredBank, session: FoundSession) -> VolumeId | None:
+    """Infer a session's volume from the backups that reuse its chunks. Print a hint and return None if that fails."""
     try:
-        found = volume_by_borrowers(bank.store, left, bank.keys)
+        found = volume_by_borrowers(bank.store, session, bank.keys)
     except Conflict:
         found = None
     if found is None:
@@ -166,46 +164,46 @@ def _tell(
     out: TextIO,
     arguments: argparse.Namespace,
     size_bytes: int,
-    about: BackupDescription | None,
+    description: BackupDescription | None,
     salvage: Salvage | None,
 ) -> None:
-    say = partial(print, file=out)
+    write = partial(print, file=out)
     lost = [] if salvage is None else salvage.bytes_of(salvage.lost)
     unproven = [] if salvage is None else salvage.bytes_of(salvage.unproven)
     problems = [] if salvage is None else salvage.problems
-    total = sum(last - first + 1 for first, last in lost)
-    is_ciphertext = about is not None and about.encryption is not None
+    lost_bytes = sum(last - first + 1 for first, last in lost)
+    is_ciphertext = description is not None and description.encryption is not None
     if arguments.output == "json":
         document: dict[str, Any] = {
             "backupID": arguments.backup,
             "file": arguments.file,
             "sizeBytes": size_bytes,
-            "contentHash": None if about is None else about.content_hash,
+            "contentHash": None if description is None else description.content_hash,
             "whole": not lost and not unproven,
             "isCiphertext": is_ciphertext,
-            "lostBytes": total,
+            "lostBytes": lost_bytes,
             "lost": _told_ranges(lost),
             "unproven": _told_ranges(unproven),
             "problems": problems,
         }
-        say(json_text(document))
+        write(json_text(document))
         return
     if is_ciphertext:
-        say(
+        write(
             f"{arguments.file} is CIPHERTEXT: a LUKS container, because Cinder had encrypted the volume; its key is"
             " in the bank, and a restore into an encrypted volume type uses it"
         )
     size = shown_bytes(size_bytes)
     if lost:
-        say(f"{arguments.file}: {size}, of which {shown_bytes(total)} are LOST and were written as zeros")
-    elif unproven or about is None:
-        say(f"{arguments.file}: {size}, without any known loss")
+        write(f"{arguments.file}: {size}, of which {shown_bytes(lost_bytes)} are LOST and were written as zeros")
+    elif unproven or description is None:
+        write(f"{arguments.file}: {size}, without any known loss")
     else:
-        say(f"{arguments.file}: {size}, content hash {about.content_hash} as in the backup")
+        write(f"{arguments.file}: {size}, content hash {description.content_hash} as in the backup")
     for first, last in lost[:MAX_TOLD_RANGES]:
-        say(f"  lost: bytes {first}-{last} of the volume")
+        write(f"  lost: bytes {first}-{last} of the volume")
     for first, last in unproven[:MAX_TOLD_RANGES]:
-        say(f"  may be wrong: bytes {first}-{last} of the volume")
+        write(f"  may be wrong: bytes {first}-{last} of the volume")
     for problem in problems:
         print(problem, file=sys.stderr)
 
@@ -224,9 +222,6 @@ def open_sink(name: str, size_bytes: int, overwrite: bool) -> AbstractContextMan
     return _destination(name, overwrite).open(size_bytes)
 
 
-# --- the bytes in order --------------------------------------------------------------------------
-
-
 def pieces_of(backup: BackupReader) -> Iterator[Piece]:
     """Yield all chunks of an undamaged backup. Raises as `BackupReader.entries`."""
     for entry in backup.entries():
@@ -234,8 +229,8 @@ def pieces_of(backup: BackupReader) -> Iterator[Piece]:
 
 
 class Export:
-    """Writes chunks in order while threads fetch the next ones. Runs once. Memory: the chunks of the flight, or 2 for
-    each worker, and what `pieces` holds."""
+    """Writes chunks in order while threads fetch and verify the next ones. An instance runs once. It keeps in memory
+    the chunks of the pool (two for each worker if `workers` is a number), and what `pieces` holds."""
 
     def __init__(self, geometry: Geometry, pieces: Iterator[Piece], sink: Sink, workers: int | ChunkPool) -> None:
         self._geometry = geometry
@@ -248,25 +243,25 @@ class Export:
         """Write everything; `progress` is called with the number of bytes written. Raises DataCorrupt, OSError of the
         sink, and what the store raises."""
         with self._flight:
-            for piece, wanted in self._flight.ahead((piece, piece.read) for piece in self._pieces):
-                self._write(piece, wanted)
+            for piece, future in self._flight.ahead((piece, piece.read) for piece in self._pieces):
+                self._write(piece, future)
                 progress(self._done)
 
-    def _write(self, piece: Piece, wanted: Future[Buffer] | None) -> None:
+    def _write(self, piece: Piece, future: Future[Buffer] | None) -> None:
         length = self._geometry.chunk_length(piece.index)
-        plain = None if wanted is None else self._arrived(piece, wanted)
+        plain = None if future is None else self._arrived(piece, future)
         if plain is None:
             self._sink.zeros(length)
         else:
             self._sink.write(plain)
         self._done += length
 
-    def _arrived(self, piece: Piece, wanted: Future[Buffer]) -> Buffer | None:
-        return wanted.result()
+    def _arrived(self, piece: Piece, future: Future[Buffer]) -> Buffer | None:
+        return future.result()
 
 
 class Salvage(Export):
-    """As `Export`, with zeros in place of lost data."""
+    """An `Export` that writes zeros in place of lost data."""
 
     def __init__(self, remains: BackupSalvage, sink: Sink, workers: int | ChunkPool) -> None:
         super().__init__(remains.geometry, remains.pieces(), sink, workers)
@@ -280,7 +275,7 @@ class Salvage(Export):
         self.problems = remains.problems[:MAX_PROBLEMS]
 
     def write_all(self, progress: Callable[[int], None]) -> None:
-        """Raises OSError of the sink, and what the store raises."""
+        """Write all chunks, then verify the content hash if possible. Raises what the sink and the store raise."""
         super().write_all(progress)
         manifest = self._remains.manifest
         if manifest is None or self.lost:
@@ -292,22 +287,22 @@ class Salvage(Export):
             self.unproven = self.unproven or Ranges([(0, self._geometry.chunk_count - 1)])
 
     def bytes_of(self, chunks: Ranges) -> list[tuple[int, int]]:
-        """Return first and last byte of each range of the volume."""
+        """Convert ranges of chunks to the offsets of their first and last bytes in the volume."""
         size, chunk = self._geometry.size_bytes, self._geometry.chunk_bytes
         return [(first * chunk, min((last + 1) * chunk, size) - 1) for first, last in chunks]
 
-    def _write(self, piece: Piece, wanted: Future[Buffer] | None) -> None:
+    def _write(self, piece: Piece, future: Future[Buffer] | None) -> None:
         if piece.is_lost:
             self.lost.add(piece.index)
         if piece.is_unproven:
             self.unproven.add(piece.index)
-        if wanted is None:
+        if future is None:
             self._hashes.update(bytes(32))
-        super()._write(piece, wanted)
+        super()._write(piece, future)
 
-    def _arrived(self, piece: Piece, wanted: Future[Buffer]) -> Buffer | None:
+    def _arrived(self, piece: Piece, future: Future[Buffer]) -> Buffer | None:
         try:
-            plain = wanted.result()
+            plain = future.result()
         except DataCorrupt as error:
             if len(self.problems) < MAX_PROBLEMS:
                 self.problems.append(error.message)

@@ -86,14 +86,14 @@ def gc(arguments: argparse.Namespace) -> int:
             bank.require_writable()
             require_fit(bank)
         report = collect(bank.store, bank.site, bank.keys, rules, lambda text: bar.tell(0, text))
-        held = held_space(bank.store)
+        hint = held_space(bank.store)
     if arguments.output == "json":
-        # A key of JSON never goes away. A collection does not list foreign objects, so their number is not known.
+        # foreignKeys stays for compatibility. It is null because garbage collection does not list foreign objects.
         formats.print_json({**_renamed(asdict(report)), "foreignKeys": None})
     else:
         _print_report(report)
-    if held:
-        print(held, file=sys.stderr)
+    if hint:
+        print(hint, file=sys.stderr)
     if report.refused_deletes:
         print(REFUSED_DELETES, file=sys.stderr)
     if report.refusal is None:
@@ -103,25 +103,24 @@ def gc(arguments: argparse.Namespace) -> int:
 
 
 def held_space(store: ObjectStore) -> str:
-    """Say in one line which running or killed commands keep space from being freed. Empty if none is known."""
+    """Return a sentence about the pins and unfinished backups that keep space in use, or "" if none is known."""
     unfinished, pins = list[SessionRef](), 0
     with suppress(CinderbankError):  # a hint must not fail work that is done
         unfinished, pins = holders(store)
     counts = {"pin": pins, "unfinished backup": len(unfinished)}
-    if not (held := " and ".join(f"{count} {what}{'s' * (count > 1)}" for what, count in counts.items() if count)):
+    if not (held := " and ".join(f"{count} {noun}{'s' * (count > 1)}" for noun, count in counts.items() if count)):
         return ""
-    line = (
+    hint = (
         f"space is still held by {held}; if a command was killed, `cinderbank bank gc --run` ends its work"
         f" {_DEFAULTS.dead_after // HOUR} hours after its last write"
     )
     if unfinished:
         first = min(unfinished, key=lambda each: each.backup_id)
-        line += f", and `cinderbank bank delete {first.backup_id} --yes` frees the oldest unfinished backup now"
-    return line
+        hint += f", and `cinderbank bank delete {first.backup_id} --yes` frees the oldest unfinished backup now"
+    return hint
 
 
 def _renamed(value: Any) -> Any:
-    """Return the document with all field names in camel case."""
     if isinstance(value, list):
         return [_renamed(item) for item in value]
     if isinstance(value, dict):
@@ -139,9 +138,9 @@ def _print_report(report: CollectReport) -> None:
         f"({report.delete_percent:.1f} % of {report.chunks_seen} chunks); "
         f"{report.live_backups} backups are kept"
     )
-    for name, what in _ALSO_TOLD.items():
+    for name, label in _ALSO_TOLD.items():
         if count := getattr(report, name):
-            print(f"{count} {what}")
+            print(f"{count} {label}")
     for code, count in report.refused_deletes.items():
         print(f"{count} deletes refused by the store ({code}), e.g. {report.refused_example}")
     for volume in report.kept[:MAX_TOLD_SESSIONS]:

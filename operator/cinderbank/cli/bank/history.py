@@ -39,63 +39,65 @@ def history(arguments: argparse.Namespace) -> int:
       cinderbank bank history --bank bank.yaml
     """
     with formats.Bar() as bar, open_store(arguments.bank) as (file, store):
-        found = History(Originals(versioned(store)), file.keks())
-        if not found.bank_ids:
+        scan = History(Originals(versioned(store)), file.keks())
+        if not scan.bank_ids:
             raise InvalidSpec(
                 f"{store.where()} has no version of a bank: correct endpoint, bucket and prefix. If they are right, the"
                 " bucket has kept no versions, and only a copy in another bank can help",
                 reason="BankNotFound",
             )
         require_versions(versioned(store))
-        of_all_sites, lives = found.backups(), list[Life]()
-        backups = [key for key in of_all_sites if arguments.site in (None, key.site)]
-        if of_all_sites and not backups:
-            sites = ", ".join(sorted({key.site for key in of_all_sites}))
+        all_backups, histories = scan.backups(), list[Life]()
+        keys = [key for key in all_backups if arguments.site in (None, key.site)]
+        if all_backups and not keys:
+            sites = ", ".join(sorted({key.site for key in all_backups}))
             raise InvalidSpec(
                 f"--site {arguments.site}: no backup of that site has a version here; give one of {sites}"
             )
-        for life in found.lives(backups):
-            lives.append(life)
-            bar.tell(100 * len(lives) / len(backups), f"{len(lives)} backups")
-        left_out = found.left_out(lives, at := best_time(lives))
-    hit = sorted((life for life in lives if life.fate is not Fate.WHOLE), key=lambda life: life.key.backup_id)
-    damage = first_damage(lives)
+        for each in scan.lives(keys):
+            histories.append(each)
+            bar.tell(100 * len(histories) / len(keys), f"{len(histories)} backups")
+        omitted = scan.left_out(histories, at := best_time(histories))
+    affected = sorted((each for each in histories if each.fate is not Fate.WHOLE), key=lambda each: each.key.backup_id)
+    damage = first_damage(histories)
     began = damage.hit_at if damage else None
-    earlier = best_time(lives, began) if began else None
+    earlier = best_time(histories, began) if began else None
     summary = {
         "damageBegan": began and shown(began),
         "firstObject": damage and damage.object_key,
-        "wholeNow": len(lives) - len(hit),
+        "wholeNow": len(histories) - len(affected),
         "at": at and shown(at),
-        "wholeThen": at and sum(life.is_whole_at(at) for life in lives),
+        "wholeThen": at and sum(each.is_whole_at(at) for each in histories),
         "beforeDamage": earlier and shown(earlier),
-        "wholeAtOtherTimes": sum(bool(life.whole_at and not (at and life.is_whole_at(at))) for life in hit),
-        "newestAtOtherTimes": [_row(life) for life in left_out],
-        "newerUnreadable": sum(bool(life.problem and at and life.sealed_at > at) for life in hit),
+        "wholeAtOtherTimes": sum(bool(each.whole_at and not (at and each.is_whole_at(at))) for each in affected),
+        "newestAtOtherTimes": [_row(each) for each in omitted],
+        "newerUnreadable": sum(bool(each.problem and at and each.sealed_at > at) for each in affected),
     }
-    if problems := [life.problem for life in hit if life.problem]:
+    if problems := [each.problem for each in affected if each.problem]:
         formats.say(f"{len(problems)} backups could not be read: {problems[0]}")
     if arguments.output == "json":
-        formats.print_json({"backups": [_row(life) for life in hit], **summary})
+        formats.print_json({"backups": [_row(each) for each in affected], **summary})
     else:
-        if formats.print_table("backupID site volumeID sealed lockedUntil state since at", map(_row, hit)):
+        if formats.print_table("backupID site volumeID sealed lockedUntil state since at", map(_row, affected)):
             print()
         _print_summary(summary)
-    return DAMAGED if any(life.fate in (Fate.DAMAGED, Fate.LOST) for life in hit) else UNCHECKED if problems else OK
+    return (
+        DAMAGED if any(each.fate in (Fate.DAMAGED, Fate.LOST) for each in affected) else UNCHECKED if problems else OK
+    )
 
 
-def _row(life: Life) -> dict[str, Any]:
+def _row(backup: Life) -> dict[str, Any]:
     return {
-        "backupID": life.key.backup_id,
-        "site": life.key.site,
-        "volumeID": life.key.volume_id,
-        "sealed": life.sealed_at,
-        "lockedUntil": life.locked_until,
-        "state": life.fate.value,
-        "since": life.hit_at,
-        "object": life.object_key or None,
-        "problem": life.problem or None,
-        "at": life.whole_at and shown(life.whole_at),
+        "backupID": backup.key.backup_id,
+        "site": backup.key.site,
+        "volumeID": backup.key.volume_id,
+        "sealed": backup.sealed_at,
+        "lockedUntil": backup.locked_until,
+        "state": backup.fate.value,
+        "since": backup.hit_at,
+        "object": backup.object_key or None,
+        "problem": backup.problem or None,
+        "at": backup.whole_at and shown(backup.whole_at),
     }
 
 

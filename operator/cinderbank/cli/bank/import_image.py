@@ -34,7 +34,7 @@ from cinderbank.transfer.disk_import.local_disk import LocalDisk, open_disk
 from cinderbank.transfer.progress import ProgressMeter
 
 MOST_CHARACTERS = 255
-"""Of a name, a description or a metadata value in Cinder."""
+"""Cinder's limit for a name, a description or a metadata value, in characters."""
 MOST_PAIRS = 32
 
 
@@ -105,9 +105,9 @@ def import_image(arguments: argparse.Namespace) -> int:
       cinderbank bank import web.vmdk --format vmdk --name web --bootable --image-property hw_firmware_type=uefi
       ssh old-host cat /dev/sdb | cinderbank bank import - --size 500GiB --name data
     """
-    asked = _asked(arguments)
+    spec = _asked(arguments)
     keep_freed_memory()
-    # The input comes first, so that a wrong one creates no bank.
+    # The disk is opened first, so that invalid input does not create a bank.
     with _interrupted_by_sigterm(), open_disk(arguments.file, arguments.format, arguments.size) as disk:
         if disk.is_in_use:
             formats.say(
@@ -115,25 +115,25 @@ def import_image(arguments: argparse.Namespace) -> int:
                 " is not consistent; unmount it, or import a snapshot."
             )
         _warn(*disk.warnings)
-        row: dict[str, Any] = {"name": asked.name, "owner": asked.owner, "volumeID": asked.volume_id}
-        row |= {"sizeBytes": disk.size_bytes, "bootable": asked.bootable}
+        row: dict[str, Any] = {"name": spec.name, "owner": spec.owner, "volumeID": spec.volume_id}
+        row |= {"sizeBytes": disk.size_bytes, "bootable": spec.bootable}
         if arguments.dry_run:
-            _warn(*boot_warnings(asked, disk))
+            _warn(*boot_warnings(spec, disk))
             formats.print_result(
                 arguments.output, {"backups": [], "plan": [row]}, "name owner volumeID sizeBytes", [row]
             )
             formats.say("nothing was imported, and the bank was not opened, so the plan omits earlier boot settings")
             return OK
-        made = _store(asked, disk, arguments)
-    about = made.description
-    row = {"backupID": about.backup_id, "bankID": made.bank_id, "site": about.site, **row, "baseID": about.base_id}
-    row |= {"storedBytes": about.stored_bytes, "sharedBytes": about.reused_bytes, "zeroBytes": made.zero_bytes}
-    row |= {"encrypted": made.hash_key is not None, "contentHash": about.content_hash, "bootable": about.bootable}
+        stored = _store(spec, disk, arguments)
+    backup = stored.description
+    row = {"backupID": backup.backup_id, "bankID": stored.bank_id, "site": backup.site, **row, "baseID": backup.base_id}
+    row |= {"storedBytes": backup.stored_bytes, "sharedBytes": backup.reused_bytes, "zeroBytes": stored.zero_bytes}
+    row |= {"encrypted": stored.hash_key is not None, "contentHash": backup.content_hash, "bootable": backup.bootable}
     columns = "backupID name owner sizeBytes storedBytes sharedBytes zeroBytes"
     formats.print_result(arguments.output, {"backups": [row]}, columns, [row])
-    if about.content_format in REFUSED_AS_RAW:
+    if backup.content_format in REFUSED_AS_RAW:
         formats.say(
-            f"Warning: the stored bytes look like a {about.content_format} image. A restored volume holds that file, not"
+            f"Warning: the stored bytes look like a {backup.content_format} image. A restored volume holds that file, not"
             " the disk in it, and Cinder accepts it only with some transports (docs/transport.md)."
         )
     return OK
@@ -143,9 +143,9 @@ def _asked(arguments: argparse.Namespace) -> Import:
     tags, properties = _checked("--tag", arguments.tag), _checked("--image-property", arguments.image_property)
     if reserved := [name for name in tags if name.startswith("cinderbank.io/")]:
         raise InvalidSpec(f"--tag {reserved[0]}: the prefix cinderbank.io/ is reserved; choose another name")
-    if lost := [name for name in properties if not is_put_back(name)]:
+    if bad := [name for name in properties if not is_put_back(name)]:
         raise InvalidSpec(
-            f"--image-property {lost[0]!r} cannot be set on a restored volume: it refers to a key or a signature, or has"
+            f"--image-property {bad[0]!r} cannot be set on a restored volume: it refers to a key or a signature, or has"
             " other characters than letters, digits, spaces and _:./-"
         )
     owner, is_incremental = arguments.owner or default_owner(), not arguments.full
@@ -161,35 +161,35 @@ def _checked(option: str, given: list[tuple[str, str]]) -> dict[str, str]:
         raise InvalidSpec(f"{option}: {error}") from None
 
 
-def _store(asked: Import, disk: LocalDisk, arguments: argparse.Namespace) -> Manifest:
-    def tell(progress: TransferProgress) -> None:
+def _store(spec: Import, disk: LocalDisk, arguments: argparse.Namespace) -> Manifest:
+    def show_progress(progress: TransferProgress) -> None:
         bar.tell_bytes(progress.bytes_processed, progress.bytes_total)
 
     with open_bank(arguments.bank, writes=True, creates=True) as bank, formats.Bar() as bar:
         bank.require_writable()
         if not arguments.reset_boot_settings:
-            asked = _with_last_boot_settings(asked, bank)
-        _warn(*boot_warnings(asked, disk))
+            spec = _with_last_boot_settings(spec, bank)
+        _warn(*boot_warnings(spec, disk))
         require_fit(bank)
         backup_id = UlidMint(SystemClock()).mint_backup_id()
-        return run_import(asked, disk, bank, backup_id, ProgressMeter(disk.size_bytes, tell))
+        return run_import(spec, disk, bank, backup_id, ProgressMeter(disk.size_bytes, show_progress))
 
 
-def _with_last_boot_settings(asked: Import, bank: StoredBank) -> Import:
-    last = last_import(bank, asked.volume_id)
+def _with_last_boot_settings(spec: Import, bank: StoredBank) -> Import:
+    last = last_import(bank, spec.volume_id)
     if last is None:
-        return asked
+        return spec
     if isinstance(last, Unreadable):
         _warn(f"the last import cannot be read ({last.reason}), so only the boot settings that you give now apply")
-        return asked
-    merged = inherit_boot_settings(asked, last.about)
+        return spec
+    merged = inherit_boot_settings(spec, last.about)
     if len(merged.image_properties) > MOST_PAIRS:
         raise InvalidSpec(
             f"--image-property: with those of the last import there are {len(merged.image_properties)} properties, and at"
             f" most {MOST_PAIRS} are stored; add --reset-boot-settings"
         )
-    kept = ["bootable"] if merged.bootable and not asked.bootable else []
-    kept += [f"{name}={value}" for name, value in merged.image_properties.items() if name not in asked.image_properties]
+    kept = ["bootable"] if merged.bootable and not spec.bootable else []
+    kept += [f"{name}={value}" for name, value in merged.image_properties.items() if name not in spec.image_properties]
     if kept:
         formats.say(
             f"Keeping the boot settings of the last import: {', '.join(kept)}. --reset-boot-settings drops them."
@@ -208,8 +208,8 @@ def _interrupted_by_sigterm() -> Iterator[None]:
     if threading.current_thread() is not threading.main_thread():
         yield
         return
-    before = signal.signal(signal.SIGTERM, signal.default_int_handler)
+    previous_handler = signal.signal(signal.SIGTERM, signal.default_int_handler)
     try:
         yield
     finally:
-        signal.signal(signal.SIGTERM, before)
+        signal.signal(signal.SIGTERM, previous_handler)

@@ -1,4 +1,4 @@
-"""The owner of imports. No cloud and no cluster takes part in an import, so it is the host, unless the user names one."""
+"""The owner of imports. It defaults to the host, because an import involves neither a cloud nor a cluster."""
 
 from __future__ import annotations
 
@@ -25,14 +25,14 @@ OWNER = text(is_owner, f"owner ({_FORM})")
 
 
 def owner_of_host(host_name: str, machine_id: bytes) -> str:
-    """Many hosts are called localhost, and clones share a machine id, so it takes both. machine-id(5) asks that the id
-    itself is not disclosed."""
+    """Derive an owner name from a host's name and machine ID. Both are needed: many hosts are called localhost, and
+    clones share a machine ID. The ID is hashed because machine-id(5) says that it must not be disclosed."""
     readable = re.sub("[^a-z0-9-]", "", host_name.partition(".")[0].lower()).strip("-")[:40] or "host"
     return f"{readable}-{hmac.digest(machine_id, b'cinderbank ' + os.fsencode(host_name), 'sha256').hex()[:12]}"
 
 
 def default_owner() -> str:
-    """The owner in the environment, or that of this host. Raises InvalidSpec."""
+    """Return $CINDERBANK_OWNER, or else the owner name of this host. Raises InvalidSpec."""
     if given := os.environ.get(OWNER_VARIABLE):
         if not is_owner(given):
             raise InvalidSpec(f"{OWNER_VARIABLE}={given!r} is not a valid owner; use {_FORM}")
@@ -41,7 +41,7 @@ def default_owner() -> str:
 
 
 def _machine_id() -> bytes:
-    """Empty in most containers."""
+    """Return the machine ID, or b"" if there is none, as in most containers."""
     for path in MACHINE_ID_FILES:
         with suppress(OSError):
             if found := path.read_bytes().strip():

@@ -21,12 +21,12 @@ def key_add(arguments: argparse.Namespace) -> int:
       cinderbank bank key add new.key --bank bank.yaml
     """
     with open_bank(arguments.bank, writes=not arguments.dry_run) as bank:
-        new = read_key_file(arguments.file)
-        if follows := of_first_key(
+        new_key = read_key_file(arguments.file)
+        if warning := of_first_key(
             bank.store, "set `plainBackups: true` in the bank configuration file, or Readable in the BackupBank"
         ):
-            print(follows, file=sys.stderr)
+            print(warning, file=sys.stderr)
         if arguments.dry_run:
-            return answer(arguments, {"key": new.id}, "key {key} would be added")
-        fields = {"key": new.id, "dataKeys": add_kek(ring_with(bank, new), new)}
+            return answer(arguments, {"key": new_key.id}, "key {key} would be added")
+        fields = {"key": new_key.id, "dataKeys": add_kek(ring_with(bank, new_key), new_key)}
     return answer(arguments, fields, "key {key} decrypts all {dataKeys} data keys")

@@ -25,7 +25,7 @@ def key_generate(arguments: argparse.Namespace) -> int:
     Examples:
       cinderbank bank key generate bank.key
     """
-    made = generate_kek(arguments.file)
+    key = generate_kek(arguments.file)
     print(KEEP_THE_KEY, file=sys.stderr)
-    fields: dict[str, object] = {"key": made.id, "file": str(arguments.file)}
+    fields: dict[str, object] = {"key": key.id, "file": str(arguments.file)}
     return answer(arguments, fields, "created key {key} in {file}")

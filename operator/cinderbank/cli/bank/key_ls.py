@@ -26,14 +26,14 @@ def key_ls(arguments: argparse.Namespace) -> int:
     """
     with open_bank(arguments.bank, at=vars(arguments).get("at")) as bank:
         rows = data_key_rows(bank.store, bank.keys)
-        ours = sorted(kek.id for kek in bank.keys.keks) if bank.keys else []
+        configured = sorted(kek.id for kek in bank.keys.keks) if bank.keys else []
         retired = sorted(list_keys(bank.store).retired)
     if arguments.output == "json":
-        print_json({"dataKeys": rows, "ours": ours, "retired": retired})
+        print_json({"dataKeys": rows, "ours": configured, "retired": retired})
         return OK
     print_table("id madeAt current opened keys", rows)
     if not rows:
         print("no backup of this bank is encrypted yet", file=sys.stderr)
-    summary = f"configured keys: {' '.join(ours) or 'none'}; removed: {' '.join(retired) or 'none'}"
+    summary = f"configured keys: {' '.join(configured) or 'none'}; removed: {' '.join(retired) or 'none'}"
     print(summary, file=sys.stderr)
     return OK

@@ -32,12 +32,12 @@ def key_remove(arguments: argparse.Namespace) -> int:
                 reason="BankKeyMissing",
             )
         if arguments.dry_run:
-            known = (
+            outcome = (
                 "would be removed, if the configured keys decrypt everything without it"
                 if arguments.id in list_keys(bank.store).kek_ids
                 else "is not a key of this bank"
             )
-            return answer(arguments, {"key": arguments.id}, "key {key} " + known)
+            return answer(arguments, {"key": arguments.id}, "key {key} " + outcome)
         count = remove_kek(bank.keys, arguments.id)
         tell_left_behind(bank.keys)
     fields = {"removed": arguments.id, "dataKeys": count}

@@ -28,8 +28,8 @@ def key_rotate(arguments: argparse.Namespace) -> int:
     """
     with open_bank(arguments.bank, writes=True) as bank:
         new = read_key_file(arguments.file)
-        ring = ring_with(bank, new)
-        count = replace_kek(ring, arguments.old_id, new)
-        tell_left_behind(ring.holding([each for each in (*ring.keks, new) if each.id != arguments.old_id]))
+        keyring = ring_with(bank, new)
+        count = replace_kek(keyring, arguments.old_id, new)
+        tell_left_behind(keyring.holding([each for each in (*keyring.keks, new) if each.id != arguments.old_id]))
     fields = {"key": new.id, "removed": arguments.old_id, "dataKeys": count}
     return answer(arguments, fields, "key {key} decrypts all {dataKeys} data keys; key {removed} was removed")

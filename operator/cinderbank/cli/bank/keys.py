@@ -1,4 +1,4 @@
-"""What the verbs of `cinderbank bank key` share."""
+"""Helpers for the subcommands of `cinderbank bank key`."""
 
 from __future__ import annotations
 
@@ -13,12 +13,12 @@ from cinderbank.cli.output.formats import print_json
 
 
 def ring_with(bank: StoredBank, new: KeyEncryptionKey) -> Keyring:
-    """Return the keyring of the configured keys; for a bank without encryption one with the new key alone."""
+    """Return the keyring of the configured keys or, if there are none, a keyring that holds only `new`."""
     return bank.keys or bank.keyring_of([new], bank.open().bank_id)
 
 
 def tell_left_behind(ring: Keyring) -> None:
-    """Print the keys that cannot open new backups, as the new data key was created for the configured keys only."""
+    """Warn about keys that cannot decrypt new backups, because only the configured keys wrap the new data key."""
     for problem in opening(ring.store, ring).problems:
         print(problem, file=sys.stderr)
 

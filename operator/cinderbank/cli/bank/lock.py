@@ -43,16 +43,16 @@ def lock(arguments: argparse.Namespace) -> int:
             bar.tell(100 * number / len(keys), key.backup_id)
             until = problem = None
             try:
-                sealed = state.committed(bank.store, *key)
-                if sealed is None or sealed.seal.lock is None or sealed.seal.lock.retention.until <= bank.now():
+                commit = state.committed(bank.store, *key)
+                if commit is None or commit.seal.lock is None or commit.seal.lock.retention.until <= bank.now():
                     continue
-                until = sealed.seal.locked_until
+                until = commit.seal.locked_until
                 if arguments.run:
-                    with suppress(Forbidden):  # we may lock without the right to ask
+                    with suppress(Forbidden):  # credentials may set locks without reading the lock configuration
                         require_enabled(bank.store)
-                    reader = BackupReader.of_seal(bank.store, *key.session, sealed, bank.keys)
-                    claimed = sealed.seal.lock.retention
-                    lock_whole(store, reader.manifest, reader.entries(), claimed, bank.keys)
+                    reader = BackupReader.of_seal(bank.store, *key.session, commit, bank.keys)
+                    retention = commit.seal.lock.retention
+                    lock_whole(store, reader.manifest, reader.entries(), retention, bank.keys)
             except DataCorrupt as error:
                 problem = error.message
             rows.append(

@@ -63,9 +63,9 @@ def ls(arguments: argparse.Namespace) -> int:
         if arguments.all:
             found, more = oldest_first(bank, filters), False
         else:
-            each_newest = [listing.newest_first(bank.store, arguments.limit, each) for each in filters]
-            newest = sorted((it for some, _ in each_newest for it in some), key=_ID, reverse=True)
-            found, more = newest[: arguments.limit], len(newest) > arguments.limit or any(it for _, it in each_newest)
+            pages = [listing.newest_first(bank.store, arguments.limit, each) for each in filters]
+            newest = sorted((it for page, _ in pages for it in page), key=_ID, reverse=True)
+            found, more = newest[: arguments.limit], len(newest) > arguments.limit or any(it for _, it in pages)
         rows = _rows(bank, found, damage)
         if arguments.output == "json":
             formats.print_json({"backups": list(rows), "more": more})
@@ -85,7 +85,7 @@ def oldest_first(bank: StoredBank, filters: Iterable[Filter]) -> Iterator[Catalo
 
 
 def _rows(bank: StoredBank, entries: Iterable[CatalogEntry], damage: Damage) -> Iterator[formats.Row]:
-    def row(entry: CatalogEntry) -> formats.Row:
+    def read_row(entry: CatalogEntry) -> formats.Row:
         listed = None if entry.problem else row_of(bank, PointKey(entry.site, entry.backup_id, entry.volume_id))
         point = listed.point if listed and not listed.point.unreadable else None
         return {
@@ -103,8 +103,8 @@ def _rows(bank: StoredBank, entries: Iterable[CatalogEntry], damage: Damage) -> 
             "origin": point and restored_text(point.metadata),
         }
 
-    with closing(run_parallel((partial(row, each) for each in entries), listing.READERS)) as reading:
-        yield from (each.result() for each in reading)
+    with closing(run_parallel((partial(read_row, each) for each in entries), listing.READERS)) as futures:
+        yield from (each.result() for each in futures)
 
 
 def state_of(entry: CatalogEntry, damage: Damage) -> str:

@@ -47,7 +47,7 @@ def policy(arguments: argparse.Namespace) -> int:
         from cinderbank.cli.cluster import cluster_of
 
         spec = BackupBankSpec.read(cluster_of(arguments).bank(arguments.bank.name)["spec"], "spec")
-        bucket, prefix, site, reads = spec.s3.bucket, spec.s3.prefix or "", spec.site, is_read_only(spec)
+        bucket, prefix, site, read_only = spec.s3.bucket, spec.s3.prefix or "", spec.site, is_read_only(spec)
         lock = Lock(spec.lock.mode, spec.lock.days) if spec.lock else None
     else:
         file = BankFile.read(arguments.bank)
@@ -57,9 +57,9 @@ def policy(arguments: argparse.Namespace) -> int:
                 " read and write",
                 reason="BankFeatureMissing",
             )
-        bucket, prefix, site, reads = file.bucket, file.prefix, file.site, file.read_only or file.at is not None
+        bucket, prefix, site, read_only = file.bucket, file.prefix, file.site, file.read_only or file.at is not None
         lock = Lock(file.lock.mode, file.lock.days) if file.lock else None
-    folder, writer = prefix.strip("/"), None if reads or arguments.read_only else site
+    folder, writer = prefix.strip("/"), None if read_only or arguments.read_only else site
     if arguments.lifecycle:
         document = lifecycle(folder)
     else:

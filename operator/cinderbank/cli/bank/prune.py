@@ -83,37 +83,37 @@ def prune(arguments: argparse.Namespace) -> int:
     with open_bank(arguments.bank, writes=arguments.yes) as bank:
         backups = _considered(bank, arguments)
         if rules.max_deletes_per_run is None:
-            last_at = max(filter(None, (at for _, at in state.tombs(bank.store, bank.site))), default=None)
-            rules = replace(rules, max_deletes_per_run=default_limit(list(backups.values()), last_at))
+            deleted_at = max(filter(None, (at for _, at in state.tombs(bank.store, bank.site))), default=None)
+            rules = replace(rules, max_deletes_per_run=default_limit(list(backups.values()), deleted_at))
         verdicts = _proven(bank, backups, rules, zone)
-        going = [BackupId(each.child.name) for each in verdicts if not each.kept]
-        if going and arguments.yes:
+        to_delete = [BackupId(each.child.name) for each in verdicts if not each.kept]
+        if to_delete and arguments.yes:
             bank.require_writable()
             require_fit(bank)
-            for backup_id in going:
+            for backup_id in to_delete:
                 delete_until_done(bank, bank.site, backup_id)
                 formats.say(f"deleted {backup_id}")
     _show(verdicts, backups, arguments)
-    if going and not (arguments.yes or arguments.dry_run):
+    if to_delete and not (arguments.yes or arguments.dry_run):
         return USAGE
-    troubled = [backups[each.child.name].point for each in verdicts if each.child.state is ChildState.LOST]
-    for point in troubled[:10]:
+    unusable = [backups[each.child.name].point for each in verdicts if each.child.state is ChildState.LOST]
+    for point in unusable[:10]:
         formats.say(f"{point}: {point.problem}")
-    if troubled:
-        return DAMAGED if any(not each.is_locked for each in troubled) else UNCHECKED
+    if unusable:
+        return DAMAGED if any(not each.is_locked for each in unusable) else UNCHECKED
     is_behind = arguments.max_deletes is None and any(Why.DELETES_LIMITED in each.why for each in verdicts)
     return TRY_AGAIN if is_behind and arguments.yes else OK
 
 
 def _rules(arguments: argparse.Namespace) -> retention.Retention:
-    asked = retention_of(arguments)
-    if not any(asked.values()):
+    fields = retention_of(arguments)
+    if not any(fields.values()):
         raise InvalidSpec("specify what to keep, for example --keep-daily 7; nothing was deleted")
-    return Retention.read(asked | {"maxDeletesPerRun": arguments.max_deletes}, "retention").to_domain()
+    return Retention.read(fields | {"maxDeletesPerRun": arguments.max_deletes}, "retention").to_domain()
 
 
 def _considered(bank: StoredBank, arguments: argparse.Namespace) -> dict[str, BackupRow]:
-    """By their ids. Says what it leaves out."""
+    """Return the selected backups that this user may prune, by backup ID. Print why the others are skipped."""
     keys = [PointKey(*each) for each in listing.sealed_keys(bank.store, listing.Filter(bank.site))]
     if not keys and (others := [each for each in state.sites(bank.store) if each != bank.site]):
         formats.say(
@@ -127,12 +127,12 @@ def _considered(bank: StoredBank, arguments: argparse.Namespace) -> dict[str, Ba
             raise InvalidSpec(f"--imported-by {importer}: site {bank.site} has no import of this owner")
     refused = refusals(everything, pruner_of(bank, everything, arguments))
     refused |= dict.fromkeys(objects, "of an operator are left to its retention, because they have VolumeBackups")
-    found = [each for each in everything if each.point.unreadable or tags <= each.point.tags.items()]
-    own = [each for each in found if each.point.key.backup_id not in refused]
-    left = [each.point.key.backup_id for each in found if each.point.key.backup_id in refused]
-    for why, count in Counter(refused[each] for each in left).items():
-        formats.say(f"{count} backups {why}")
-    if not own and any(not is_of_an_operator(each) and each.point.key.backup_id not in objects for each in found):
+    matching = [each for each in everything if each.point.unreadable or tags <= each.point.tags.items()]
+    own = [each for each in matching if each.point.key.backup_id not in refused]
+    skipped = [each.point.key.backup_id for each in matching if each.point.key.backup_id in refused]
+    for reason, count in Counter(refused[each] for each in skipped).items():
+        formats.say(f"{count} backups {reason}")
+    if not own and any(not is_of_an_operator(each) and each.point.key.backup_id not in objects for each in matching):
         raise Forbidden(
             f"no backup of site {bank.site} is known to belong to this project or host, so nothing was deleted."
             " Check the cloud credentials, and give each project a site of its own in the bank configuration file",
@@ -152,21 +152,22 @@ def _considered(bank: StoredBank, arguments: argparse.Namespace) -> dict[str, Ba
 def _proven(
     bank: StoredBank, backups: dict[str, BackupRow], rules: retention.Retention, zone: ZoneInfo
 ) -> Sequence[Verdict]:
-    """Before a volume loses a backup, the chunks of its newest one are looked up. Marks it in `backups` if some lack."""
+    """Decide which backups to keep. For each volume that would lose a backup, check that the chunks of its newest good
+    backup exist. If that is not confirmed, record the fault in `backups` and decide again."""
     verdicts = verdicts_on(list(backups.values()), rules, zone, bank.now())
-    looked_up: set[str] = set()
+    checked: set[str] = set()
     while True:
-        losing = {each.child.volume_id for each in verdicts if not each.kept}
-        newest = {it.child.name for it in verdicts if Why.MIN_GOOD in it.why and it.child.volume_id in losing}
-        if not (due := newest - looked_up):
+        pruned = {each.child.volume_id for each in verdicts if not each.kept}
+        newest = {it.child.name for it in verdicts if Why.MIN_GOOD in it.why and it.child.volume_id in pruned}
+        if not (unchecked := newest - checked):
             return verdicts
-        for backup_id in due:
-            chunks, listed = bank.find_chunks(bank.site, BackupId(backup_id)), backups[backup_id]
+        for backup_id in unchecked:
+            chunks, row = bank.find_chunks(bank.site, BackupId(backup_id)), backups[backup_id]
             if not chunks.is_whole:
-                in_time = f"only {chunks.looked} of {chunks.total} chunks could be looked up in time"
-                fault = chunks.problem or (f"{chunks.missing} chunks are missing" if chunks.missing else in_time)
-                backups[backup_id] = listed._replace(point=replace(listed.point, fault=fault))
-        looked_up |= due
+                timed_out = f"only {chunks.looked} of {chunks.total} chunks could be looked up in time"
+                fault = chunks.problem or (f"{chunks.missing} chunks are missing" if chunks.missing else timed_out)
+                backups[backup_id] = row._replace(point=replace(row.point, fault=fault))
+        checked |= unchecked
         verdicts = verdicts_on(list(backups.values()), rules, zone, bank.now())
 
 
@@ -177,7 +178,7 @@ def _show(verdicts: Sequence[Verdict], backups: dict[str, BackupRow], arguments:
             "snapshotAt": each.child.point_at,
             "volumeID": each.child.volume_id,
             "kept": each.kept,
-            "why": [str(why) for why in each.why],
+            "why": [str(reason) for reason in each.why],
             "name": backups[each.child.name].point.name,
         }
         for each in sorted(verdicts, key=lambda it: (it.child.volume_id, it.child.point_at))
@@ -186,8 +187,8 @@ def _show(verdicts: Sequence[Verdict], backups: dict[str, BackupRow], arguments:
     formats.print_result(arguments.output, document, "backupID snapshotAt volumeID kept why name", rows)
     kept = sum(each.kept for each in verdicts)
     formats.say(f"{len(rows) - kept} backups {'were' if arguments.yes else 'would be'} deleted, {kept} are kept")
-    if later := sum(Why.DELETES_LIMITED in each.why for each in verdicts):
-        formats.say(f"{later} more are left for the next time; --max-deletes raises that limit")
+    if deferred := sum(Why.DELETES_LIMITED in each.why for each in verdicts):
+        formats.say(f"{deferred} more are left for the next time; --max-deletes raises that limit")
     if kept < len(rows):
-        after = "`cinderbank bank gc --run` frees what is left of them" if arguments.yes else "add --yes to delete them"
-        formats.say(after)
+        hint = "`cinderbank bank gc --run` frees what is left of them" if arguments.yes else "add --yes to delete them"
+        formats.say(hint)

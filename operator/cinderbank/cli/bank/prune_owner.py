@@ -19,7 +19,7 @@ from cinderbank.lineage import maker_of
 
 
 def pruner_of(bank: StoredBank, backups: Sequence[BackupRow], arguments: argparse.Namespace) -> Pruner:
-    """Logs in to the cloud only if that can change the result. Raises what the store, the cluster and the cloud raise."""
+    """Determine who prunes, logging in to the cloud only if necessary. Raises store, cluster and cloud errors."""
     markers, now, writer, namespaces = store_check.markers(bank.store, bank.site), bank.now(), "", set[str]()
     if isinstance(arguments.bank, ClusterBank):
         writer, namespaces = writer_of(arguments.bank, {maker_of(each.point.tags).namespace for each in backups} - {""})

@@ -53,7 +53,7 @@ def repair(arguments: argparse.Namespace) -> int:
     if rebuilt and not as_json:
         print("repaired: bank.json was rebuilt from the other objects")
     found: list[Defect] = []
-    of_header = _flaws_of_header(arguments.bank) if runs else []
+    header_defects = _flaws_of_header(arguments.bank) if runs else []
     with formats.Bar() as bar, open_bank(arguments.bank, writes=runs) as bank:
         now = datetime.now(UTC)
         if runs:
@@ -61,49 +61,49 @@ def repair(arguments: argparse.Namespace) -> int:
             require_fit(bank)
             now = ask_clock(bank.store, bank.site)[0]
         bar.tell(0, "comparing objects")
-        for flaw in _with(Repair(bank.store, bank.keys, now, mends=runs, lock=bank.lock).run(), of_header):
-            found.append(flaw)
+        for defect in _with(Repair(bank.store, bank.keys, now, mends=runs, lock=bank.lock).run(), header_defects):
+            found.append(defect)
             if not as_json:
                 bar.clear()
-                verb = "not repaired" if not flaw.mendable else "repaired" if runs else "to repair"
-                problem = _ADVICE.sub("", flaw.problem) if runs and flaw.mendable else flaw.problem
+                verb = "not repaired" if not defect.mendable else "repaired" if runs else "to repair"
+                problem = _ADVICE.sub("", defect.problem) if runs and defect.mendable else defect.problem
                 print(clean(f"{verb}: {problem}"))
-    mendable = sum(flaw.mendable for flaw in found) + bool(rebuilt)
-    left = len(found) + bool(rebuilt) - mendable
+    repairable = sum(defect.mendable for defect in found) + bool(rebuilt)
+    remaining = len(found) + bool(rebuilt) - repairable
     if as_json:
-        flaws = [flaw_document(flaw) for flaw in found]
-        formats.print_json({"ran": runs, "headerRebuilt": bool(rebuilt), "flaws": flaws})
+        defects = [flaw_document(defect) for defect in found]
+        formats.print_json({"ran": runs, "headerRebuilt": bool(rebuilt), "flaws": defects})
     else:
-        if mendable or left:
+        if repairable or remaining:
             print()
-        print(f"{mendable} {'repaired' if runs else 'to repair'}, {left} cannot be repaired")
-    if not runs and mendable:
+        print(f"{repairable} {'repaired' if runs else 'to repair'}, {remaining} cannot be repaired")
+    if not runs and repairable:
         print("nothing was written; add --run to do it", file=sys.stderr)
         return DAMAGED
-    if any(not flaw.mendable and flaw.kind is not Kind.UNCHECKED for flaw in found):
+    if any(not defect.mendable and defect.kind is not Kind.UNCHECKED for defect in found):
         return DAMAGED
-    return UNCHECKED if left else OK
+    return UNCHECKED if remaining else OK
 
 
 def _flaws_of_header(place: BankPlace) -> list[Defect]:
-    """Opening a bank for writing restores a copy of bank.json, so a repair would no longer find that flaw."""
+    """Return the defects of the copies of bank.json. Call this first: opening the bank for writing repairs them."""
     with open_bank(place) as bank:
         return list(CopiesCompared(bank.store, reads_all=True).of_header())
 
 
-def _with(flaws: Iterable[Defect], earlier: list[Defect]) -> Iterator[Defect]:
-    """Yield `flaws`, and then those of `earlier` that were not found again."""
-    left = {flaw.key: flaw for flaw in earlier}
-    for flaw in flaws:
-        left.pop(flaw.key, None)
-        yield flaw
-    yield from left.values()
+def _with(defects: Iterable[Defect], earlier: list[Defect]) -> Iterator[Defect]:
+    """Yield `defects`, and then those of `earlier` that were not found again."""
+    remaining = {defect.key: defect for defect in earlier}
+    for defect in defects:
+        remaining.pop(defect.key, None)
+        yield defect
+    yield from remaining.values()
 
 
-def _rebuild_header(file: BankPlace, *, runs: bool) -> bool | None:
-    """Rebuild bank.json if both copies are lost. Returns None when it exists, else whether it was rebuilt."""
+def _rebuild_header(place: BankPlace, *, runs: bool) -> bool | None:
+    """Rebuild a lost bank.json if `runs` (--run). Return None if a copy exists, else whether it was rebuilt."""
     try:
-        with open_bank(file):
+        with open_bank(place):
             return None
     except InvalidSpec as error:
         if error.reason != "BankHeaderLost":
@@ -112,7 +112,7 @@ def _rebuild_header(file: BankPlace, *, runs: bool) -> bool | None:
             print(f"to repair: {error.message}")
             print("nothing was written; add --run to do it", file=sys.stderr)
             return False
-    with open_store(file) as (bank_file, store):
+    with open_store(place) as (bank_file, store):
         if bank_file.at is not None:
             raise InvalidSpec("a bank with `at` can only be read; choose an earlier time", reason="BankReadOnly")
         rebuild_header(store, datetime.now(UTC), bank_file.bank_id)

@@ -36,18 +36,18 @@ def serve(arguments: argparse.Namespace) -> int:
       qemu-img convert 'nbd+unix:///?socket=db.sock' -O qcow2 db.qcow2
     """
 
-    @lru_cache(maxsize=1000)  # a client asks again and again
-    def tell(message: str) -> None:
+    @lru_cache(maxsize=1000)  # clients retry failed reads
+    def report_once(message: str) -> None:
         say(f"I/O error: {message}")
 
     with one_backup(arguments.backup, arguments) as (bank, reader):
         if reader.manifest.description.encryption is not None:
             print("The disk is a LUKS container, because Cinder had encrypted the volume.", file=sys.stderr)
         with (
-            served(bank, reader, arguments.socket, lambda error: tell(error.message)),
+            served(bank, reader, arguments.socket, lambda error: report_once(error.message)),
             suppress(KeyboardInterrupt, SystemExit),
         ):
             print(uri_of(arguments.socket), flush=True)
             while True:
                 time.sleep(1)  # signal.pause() would miss a signal that came just before it, or to another thread
-    return DAMAGED if tell.cache_info().currsize else OK
+    return DAMAGED if report_once.cache_info().currsize else OK

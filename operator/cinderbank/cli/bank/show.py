@@ -26,12 +26,12 @@ def show(arguments: argparse.Namespace) -> int:
     """
     with open_bank(arguments.bank, at=vars(arguments).get("at")) as bank:
         reader = open_backup(bank, arguments.backup, arguments.site)
-        manifest, claim = reader.manifest, reader.lock
-        about = manifest.description
+        manifest, locking = reader.manifest, reader.lock
+        backup = manifest.description
         degraded = damage_reports.known_damage(bank.store, here=bank.site, skips_unreadable=True).has_backup(
-            about.site, about.backup_id
+            backup.site, backup.backup_id
         )
-    lock = {"lockedUntil": claim.retention.until, "lockMode": claim.retention.mode.value} if claim else {}
+    lock = {"lockedUntil": locking.retention.until, "lockMode": locking.retention.mode.value} if locking else {}
     (formats.print_json if arguments.output == "json" else formats.print_fields)(_document(manifest, degraded) | lock)
     if degraded:
         print("the backup is degraded: `cinderbank bank check` shows what is lost", file=sys.stderr)
@@ -39,35 +39,35 @@ def show(arguments: argparse.Namespace) -> int:
 
 
 def _document(manifest: Manifest, degraded: bool) -> dict[str, Any]:
-    about, source = manifest.description, manifest.source_hash
+    backup, source = manifest.description, manifest.source_hash
     return {
-        "backupID": about.backup_id,
-        "backupName": about.backup_name,
-        "description": about.description,
+        "backupID": backup.backup_id,
+        "backupName": backup.backup_name,
+        "description": backup.description,
         "state": "Degraded" if degraded else "OK",
-        "site": about.site,
-        "begun": listing.begun_at(about.backup_id),
-        "snapshotTime": about.snapshot_at,
-        "tags": about.tags,
+        "site": backup.site,
+        "begun": listing.begun_at(backup.backup_id),
+        "snapshotTime": backup.snapshot_at,
+        "tags": backup.tags,
         "volume": {
-            "id": about.volume_id,
-            "name": about.volume_name,
-            "description": about.volume_description,
-            "type": about.volume_type,
-            "availabilityZone": about.availability_zone,
-            "bootable": about.bootable,
-            "metadata": about.volume_metadata,
-            "imageMetadata": about.image_metadata,
+            "id": backup.volume_id,
+            "name": backup.volume_name,
+            "description": backup.volume_description,
+            "type": backup.volume_type,
+            "availabilityZone": backup.availability_zone,
+            "bootable": backup.bootable,
+            "metadata": backup.volume_metadata,
+            "imageMetadata": backup.image_metadata,
         },
         "content": {
-            "sizeBytes": about.size_bytes,
-            "storedBytes": about.stored_bytes,
-            "reusedBytes": about.reused_bytes,
+            "sizeBytes": backup.size_bytes,
+            "storedBytes": backup.stored_bytes,
+            "reusedBytes": backup.reused_bytes,
             "zeroBytes": manifest.zero_bytes,
-            "dataBytes": about.data_bytes,
-            "contentHash": about.content_hash,
-            "contentFormat": about.content_format,
-            "transport": about.transport,
+            "dataBytes": backup.data_bytes,
+            "contentHash": backup.content_hash,
+            "contentFormat": backup.content_format,
+            "transport": backup.transport,
             "chunkBytes": manifest.geometry.chunk_bytes,
             **({"blockBytes": manifest.geometry.block_bytes} if manifest.geometry.block_bytes else {}),
             "chunks": manifest.geometry.chunk_count,
@@ -76,6 +76,6 @@ def _document(manifest: Manifest, degraded: bool) -> dict[str, Any]:
             else {"algo": source.algo, "value": source.value, "verified": source.verified},
         },
         "encrypted": manifest.hash_key is not None,
-        "volumeEncryption": None if about.encryption is None else str(about.encryption),
+        "volumeEncryption": None if backup.encryption is None else str(backup.encryption),
         "borrowsFrom": [ref.backup_id for ref in manifest.sessions[1:]],
     }

@@ -21,7 +21,6 @@ from cinderbank.cli.time_options import AT
 KINDS = (
     "backups", "beats", "chunks", "intents", "journal", "names", "probes", "rolls", "seals", "second", "tombs", "writers",
 )  # fmt: skip
-"""The folders of a site."""
 FOREIGN = "(foreign)"
 
 
@@ -93,7 +92,7 @@ def stats(arguments: argparse.Namespace) -> int:
 
 
 def _count_objects(store: ObjectStore, site: str | None) -> dict[str, dict[str, dict[str, int]]]:
-    """Returns `count` and `bytes` by site and kind, in the order of their keys."""
+    """Return the `count` and `bytes` of the stored objects by site and folder, in key order."""
     found: dict[str, dict[str, dict[str, int]]] = {}
     for row in store.list_keys(layout.SITES if site is None else layout.site_prefix(site)):
         owner, kind = row.key.split("/")[1:3] if row.key.count("/") >= 3 else (FOREIGN, FOREIGN)

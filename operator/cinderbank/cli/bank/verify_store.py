@@ -33,27 +33,27 @@ def verify_store(arguments: argparse.Namespace) -> int:
     with open_store(arguments.bank) as (file, store):
         bank = opened_bank(file, store, writes=True, creates=False)
         health = validate(bank)
-        keys = [
+        risks = [
             "Anyone who can write to this directory can destroy every backup. Immutable backups need S3 Object Lock."
         ]
         if isinstance(store, S3Store):
-            keys = [each.text for each in findings(exposure_of(bank, store, writes=True), "this bank")]
+            risks = [each.text for each in findings(exposure_of(bank, store, writes=True), "this bank")]
         document: dict[str, Any] = {
             "bankID": bank.open().bank_id,
             "where": bank.store.where(),
             "writable": not bank.read_only,
         }
-    proven = None if health.capabilities is None else asdict(health.capabilities)
-    document["capabilities"] = proven and {camel(name): is_so for name, is_so in proven.items()}
+    tested = None if health.capabilities is None else asdict(health.capabilities)
+    document["capabilities"] = tested and {camel(name): is_supported for name, is_supported in tested.items()}
     if arguments.output == "json":
-        # A key of JSON never goes away. A bank does not depend on range requests, so they are not tested.
-        capabilities = proven and {**document["capabilities"], "rangeReads": None}
-        formats.print_json({**document, "capabilities": capabilities, "problems": list(health.problems), "keys": keys})
+        # rangeReads stays for compatibility. A bank does not depend on range requests, so they are not tested.
+        capabilities = tested and {**document["capabilities"], "rangeReads": None}
+        formats.print_json({**document, "capabilities": capabilities, "problems": list(health.problems), "keys": risks})
     else:
         formats.print_fields(document)
-        if proven is None:
+        if tested is None:
             print("the bank is read-only here: nothing was written, so the store was not tested")
-        print(*keys, sep="\n")
+        print(*risks, sep="\n")
         for problem in health.problems:
             print(problem, file=sys.stderr)
     return UNFIT if health.capabilities is not None and not health.capabilities.fit else OK

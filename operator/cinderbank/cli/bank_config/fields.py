@@ -1,4 +1,4 @@
-"""Reads the fields of a bank file or a URL as they were meant. No message quotes a value: it may be a secret."""
+"""Parses a bank configuration file or URL into fields. No message quotes a value, because it may be a secret."""
 
 from __future__ import annotations
 
@@ -17,11 +17,12 @@ MAX_FILE_BYTES = 64 * 1024
 _NOT_TEXT = ("readOnly", "insecureSkipVerify", "plainBackups", "patches", "concurrentRequests")
 _LIST = "keyFiles"
 _PARTS = ("lock", "serverSideEncryption", "webIdentity")
-"""Fields that have fields. In a URL these are lock.days and the like."""
+"""The fields that have nested fields. A URL writes these with a dot, as in lock.days."""
 
 
 def fields_of_file(path: Path) -> Any:
-    """`prefix: 2026` is a text, a field without a value is not set, and one key file needs no list. Raises InvalidSpec."""
+    """Return the fields of a bank configuration file, or None if it is not a mapping. `prefix: 2026` is read as a
+    string, a field without a value is omitted, and a single key file needs no list. Raises InvalidSpec."""
     try:
         text = read_text(path, MAX_FILE_BYTES)
     except OSError as error:
@@ -36,17 +37,17 @@ def fields_of_file(path: Path) -> Any:
         say(f"Warning: bank configuration file {path} has {name[:80]} {count} times; the last value is used.")
 
     try:
-        found = user_yaml.load_as_text(text, f"bank configuration file {path}", typed=_NOT_TEXT, on_repeated=warn)
+        fields = user_yaml.load_as_text(text, f"bank configuration file {path}", typed=_NOT_TEXT, on_repeated=warn)
     except InvalidSpec as error:
         message = re.sub(r"is not YAML: (line \d+)", r"is not YAML (\1)", error.message)
         raise InvalidSpec(f"{message}; docs/bank-cli.md has an example") from None
-    if not isinstance(found, dict):
+    if not isinstance(fields, dict):
         return None
-    if isinstance(found.get(_LIST), str):
-        found[_LIST] = [found[_LIST]]
-    if isinstance(count := found.get("concurrentRequests"), str) and re.fullmatch("[0-9]{1,9}", count):
-        found["concurrentRequests"] = int(count)  # templates quote every value
-    return _without_unset(found)
+    if isinstance(fields.get(_LIST), str):
+        fields[_LIST] = [fields[_LIST]]
+    if isinstance(count := fields.get("concurrentRequests"), str) and re.fullmatch("[0-9]{1,9}", count):
+        fields["concurrentRequests"] = int(count)  # templates quote every value
+    return _without_unset(fields)
 
 
 def _without_unset(value: Any) -> Any:
@@ -56,26 +57,26 @@ def _without_unset(value: Any) -> Any:
 
 
 def fields_of_url(url: str) -> dict[str, Any]:
-    """Of an s3:// or file:// URL, whose query has any other field, or of a directory. Raises InvalidSpec, OSError."""
+    """Return the fields of an s3:// or file:// URL with its query, or of a directory. Raises InvalidSpec, OSError."""
     if url.lower().startswith("file:/"):
         place, _, text = url.partition("?")
-        query = parse_qsl(text.replace("+", "%2B"), keep_blank_values=True)  # only in web forms is it a space
+        query = parse_qsl(text.replace("+", "%2B"), keep_blank_values=True)  # + is a space only in web forms
         if any(name == "directory" for name, _ in query):
             raise InvalidSpec("the file:// URL: directory: its path names the directory; remove the parameter")
         return _with_query({"directory": _path_of(place)}, query)
     if not url.lower().startswith("s3://"):
         return {"directory": url}
     bucket, prefix, query = split_url(url)
-    found: dict[str, Any] = {"bucket": bucket, "prefix": prefix}
-    if not any(name == "endpoint" for name, _ in query):  # else they are of another store than the user's usual one
+    fields: dict[str, Any] = {"bucket": bucket, "prefix": prefix}
+    if not any(name == "endpoint" for name, _ in query):  # the user's AWS settings do not apply to another endpoint
         store = usual_store()
-        found["endpoint"] = store.endpoint or aws_endpoint(dict(query).get("region", store.region))
-        found |= {name: value for name, value in (("region", store.region), ("caFile", store.ca_file)) if value}
-    return _with_query(found, query)
+        fields["endpoint"] = store.endpoint or aws_endpoint(dict(query).get("region", store.region))
+        fields |= {name: value for name, value in (("region", store.region), ("caFile", store.ca_file)) if value}
+    return _with_query(fields, query)
 
 
 def _path_of(url: str) -> str:
-    """As RFC 8089. Beyond it, file://./PATH and file://~/PATH are accepted: they can mean nothing else."""
+    """Return the path of a file URL (RFC 8089). Also accept file://./PATH and file://~/PATH, which are unambiguous."""
     path = url[len("file:") :]
     if path.startswith("//"):
         host, slash, rest = path[2:].partition("/")
@@ -88,16 +89,16 @@ def _path_of(url: str) -> str:
     return unquote(path, errors="surrogateescape")
 
 
-def _with_query(found: dict[str, Any], query: list[tuple[str, str]]) -> dict[str, Any]:
+def _with_query(fields: dict[str, Any], query: list[tuple[str, str]]) -> dict[str, Any]:
     for name, text in query:
         if name == _LIST:
-            found.setdefault(name, []).append(text)
+            fields.setdefault(name, []).append(text)
         elif (
-            (parent := name.partition(".")[0]) in _PARTS and parent != name and isinstance(found.get(parent, {}), dict)
+            (parent := name.partition(".")[0]) in _PARTS and parent != name and isinstance(fields.get(parent, {}), dict)
         ):
-            found.setdefault(parent, {})[name.partition(".")[2]] = text
+            fields.setdefault(parent, {})[name.partition(".")[2]] = text
         elif name in _NOT_TEXT:
-            found[name] = int(text[:9]) if text.isdecimal() else {"true": True, "false": False}.get(text.lower(), text)
+            fields[name] = int(text[:9]) if text.isdecimal() else {"true": True, "false": False}.get(text.lower(), text)
         else:
-            found[name] = text
-    return found
+            fields[name] = text
+    return fields

@@ -1,7 +1,5 @@
-"""Reads the bank file, which tells the commands where a bank is and how to access it.
-
-It contains names of files, and never a secret. This module also finds the backup whose id is given on the command line.
-"""
+"""Reads the bank configuration file, which says where a bank is and how to access it, and opens banks and their
+backups. The file never contains a secret, only the names of files with secrets."""
 
 from __future__ import annotations
 
@@ -87,7 +85,7 @@ _OF_S3 = (
 
 
 class BankFile(BaseModel):
-    """The fields of a bank file, which is YAML with names in camel case. Paths are relative to the file's folder."""
+    """A bank configuration file: YAML with field names in camel case. Paths are relative to the file's directory."""
 
     model_config = ConfigDict(alias_generator=camel, extra="forbid", strict=True)
 
@@ -160,8 +158,8 @@ class BankFile(BaseModel):
 
     @classmethod
     def read(cls, path: Path | str) -> BankFile:
-        """Read a bank file, a URL, or the path of a directory. Raises InvalidSpec, which names the file and the field,
-        but no value: it may be a secret."""
+        """Read a bank configuration file, a URL or the path of a directory. Raises InvalidSpec, which names the file
+        and the field, but not the value, because that may be a secret."""
         place = file_or_url(str(path)) if isinstance(path, str) or os.path.isdir(path) else path
         origin = (
             f"bank configuration file {place}"
@@ -169,31 +167,31 @@ class BankFile(BaseModel):
             else f"the {place.partition(':')[0].lower()}:// URL"
         )
         try:
-            found = cls.model_validate(fields_of_file(place) if isinstance(place, Path) else fields_of_url(place))
+            file = cls.model_validate(fields_of_file(place) if isinstance(place, Path) else fields_of_url(place))
         except ValidationError as error:
             problem = error.errors(include_url=False, include_input=False)[0]
             part = _PARTS.get(problem["loc"][:-1], cls)
-            known = {
+            messages = {
                 "missing": "missing",
                 "model_type": "not a mapping; docs/bank-cli.md has an example",
                 "extra_forbidden": f"unknown; the known fields are {', '.join(map(camel, part.model_fields))}",
             }
-            why = known.get(problem["type"], problem["msg"].removeprefix("Value error, "))
-            if problem["loc"] == ("endpoint",) and why == "missing":
-                why += "; a bank configuration file needs endpoint and bucket, or directory"
+            message = messages.get(problem["type"], problem["msg"].removeprefix("Value error, "))
+            if problem["loc"] == ("endpoint",) and message == "missing":
+                message += "; a bank configuration file needs endpoint and bucket, or directory"
             where = [str(part)[:80] for part in problem["loc"]]
-            raise InvalidSpec(": ".join((origin, *where, why))) from None
+            raise InvalidSpec(": ".join((origin, *where, message))) from None
         if isinstance(place, Path):
-            found._source = place
-        elif found.directory == place:  # unlike a URL, a plain path does not say that it means a directory
-            directories.refuse_missing_config(directories.absolute(found._path(place)))
-        return found
+            file._source = place
+        elif file.directory == place:  # unlike a URL, a plain path does not say that it means a directory
+            directories.refuse_missing_config(directories.absolute(file._path(place)))
+        return file
 
     def holding(
         self, contents: Mapping[str, bytes], origin: str, reread: Callable[[], S3Credentials] | None = None
     ) -> BankFile:
-        """Return this file, which takes the content of the files that it names from `contents`. `reread` returns the S3
-        keys that their source has now."""
+        """Make this configuration read the files that it names from `contents` instead of the disk, and return it.
+        `origin` names the source in messages, and `reread` fetches the current S3 credentials from that source."""
         self._contents, self._origin, self._reread = contents, origin, reread
         return self
 
@@ -226,7 +224,7 @@ class BankFile(BaseModel):
             ) from None
 
     def _key(self, field: str) -> str | None:
-        """Read an S3 key from the file that `field` names."""
+        """Read an S3 key from the file that `field` names. Return None if the field is not set."""
         if (name := getattr(self, field)) is None:
             return None
         where = f"{self._origin}: {camel(field)}: {name}"
@@ -235,6 +233,7 @@ class BankFile(BaseModel):
         return key
 
     def _credentials(self) -> S3Credentials | WebIdentity:
+        """Return the configured S3 credentials or web identity, or else the user's defaults. Raises InvalidSpec."""
         if (role := self.web_identity) is not None:
             if self.access_key_id_file or self.secret_access_key_file or self.session_token_file:
                 raise InvalidSpec(
@@ -246,8 +245,8 @@ class BankFile(BaseModel):
         access, secret, token = map(self._key, ("access_key_id_file", "secret_access_key_file", "session_token_file"))
         files = "accessKeyIDFile and secretAccessKeyFile of the bank configuration file"
         source = f"the Secret of {self._origin}" if self._contents else files
-        if access is None and secret is None and (usual := usual_keys()):
-            return replace(usual, session_token=token or usual.session_token)
+        if access is None and secret is None and (default := usual_keys()):
+            return replace(default, session_token=token or default.session_token)
         if access is None and secret is None and (identity := usual_identity(self.endpoint, self.region)):
             return identity
         if access is None and secret is None and self._origin != "bank configuration file":
@@ -260,11 +259,11 @@ class BankFile(BaseModel):
             access, token = _variable("AWS_ACCESS_KEY_ID"), token or _variable("AWS_SESSION_TOKEN")
         secret = _variable("AWS_SECRET_ACCESS_KEY") if secret is None else secret
         if (not access or not secret) and (self.access_key_id_file or self.secret_access_key_file):
-            lacks = (
+            missing = (
                 "secretAccessKeyFile nor AWS_SECRET_ACCESS_KEY" if access else "accessKeyIDFile nor AWS_ACCESS_KEY_ID"
             )
             raise InvalidSpec(
-                f"{self._origin} names the file of one S3 key, but neither {lacks} is set; set one of them",
+                f"{self._origin} names the file of one S3 key, but neither {missing} is set; set one of them",
                 reason="CredentialsMissing",
             )
         if not access or not secret:
@@ -291,7 +290,7 @@ class BankFile(BaseModel):
         )
 
     def _config(self, *, with_credentials: bool) -> BankConfig:
-        """Without the bank's keys. Reading the S3 keys may run a program, so it is done only when they are needed."""
+        """Return the `BankConfig` without encryption keys. Credentials are optional: loading them may run a program."""
         return BankConfig(
             self._location(),
             self._credentials() if with_credentials and self.directory is None else None,
@@ -307,8 +306,7 @@ class BankFile(BaseModel):
         )
 
     def store(self) -> Store:
-        """Return the store of the bank. It reads its S3 keys again when they are refused. Raises InvalidSpec
-        (CredentialsMissing)."""
+        """Open the bank's store, which reloads rejected S3 credentials. Raises InvalidSpec (CredentialsMissing)."""
         if self._source:
             directories.remember_config(self._source)
         return opening.open_store(self._config(with_credentials=True), Renewal(self._reread or self._credentials))
@@ -326,13 +324,13 @@ class BankFile(BaseModel):
         )
 
     def keks(self) -> tuple[KeyEncryptionKey, ...]:
-        """Raises InvalidSpec (BankKeyInvalid)."""
+        """Read the key encryption keys from `keyFiles`. Raises InvalidSpec (BankKeyInvalid)."""
         return tuple(
             kek_of_file(self._bytes(name, "keyFiles"), f"{self._origin}: keyFiles: {name}") for name in self.key_files
         )
 
     def bank(self, store: Store, *, writes: bool, at: datetime | None = None) -> StoredBank:
-        """Return the bank, not yet opened. `at` goes before that of the file. Raises InvalidSpec (BankKeyInvalid)."""
+        """Return the bank, not yet opened. `at` overrides the file's `at`. Raises InvalidSpec (BankKeyInvalid)."""
         config, read_only = self._config(with_credentials=False), self.read_only or not writes
         return opening.open_bank(replace(config, read_only=read_only, keks=self.keks(), at=at or self.at), store)
 
@@ -343,7 +341,7 @@ def _variable(name: str) -> str:
 
 @contextmanager
 def open_store(path: BankPlace) -> Iterator[tuple[BankFile, Store]]:
-    """Open the store of a bank file, whether or not it contains a bank. Raises InvalidSpec."""
+    """Yield the configuration at `path` and its store, which need not contain a bank. Raises InvalidSpec."""
     with ExitStack() as stack:
         if isinstance(path, ClusterBank):
             from cinderbank.cli.bank_config.from_cluster import (
@@ -361,17 +359,14 @@ def open_store(path: BankPlace) -> Iterator[tuple[BankFile, Store]]:
 def open_bank(
     path: BankPlace, *, writes: bool = False, creates: bool = False, at: datetime | None = None
 ) -> Iterator[StoredBank]:
-    """Open the bank of a bank file; its connections are closed at the end.
-
-    Creates a bank only with `creates`; without `writes` it is read-only whatever the file says. Raises InvalidSpec and
-    what `StoredBank.open` raises.
-    """
+    """Open the bank at `path`, and close its connections on exit. A missing bank is created only with `creates`.
+    Without `writes`, the bank is always read-only. Raises InvalidSpec and what `StoredBank.open` raises."""
     with open_store(path) as (file, store):
         yield opened_bank(file, store, writes=writes, creates=creates, at=at)
 
 
 def opened_bank(file: BankFile, store: Store, *, writes: bool, creates: bool, at: datetime | None = None) -> StoredBank:
-    """As `open_bank`, in a store that is open."""
+    """Open the bank in a store that is already open. The options and errors are those of `open_bank`."""
     bank = file.bank(store, writes=writes, at=at)
     if isinstance(store, FilesystemStore):
         directories.prepare(store, creates=creates and not bank.read_only and file.bank_id is None)
@@ -396,7 +391,7 @@ def opened_bank(file: BankFile, store: Store, *, writes: bool, creates: bool, at
 
 
 def objects_of(place: BankPlace) -> Mapping[str, str]:
-    """The VolumeBackups that stand for backups of this bank, by the id of the backup. A bank file knows of none."""
+    """Map backup IDs to the VolumeBackups in the bank's namespace. Return {} unless `place` is a BackupBank."""
     if not isinstance(place, ClusterBank):
         return {}
     from cinderbank.cli.bank_config import from_cluster
@@ -405,16 +400,16 @@ def objects_of(place: BankPlace) -> Mapping[str, str]:
 
 
 def open_backup(bank: StoredBank, backup_id: BackupId, site: str | None) -> BackupReader:
-    """Open the backup with this id. Raises SourceGone (BackupNotFound; BackupAmbiguous when no site is given and
+    """Open the backup with this ID. Raises SourceGone (BackupNotFound; BackupAmbiguous when no site is given and
     several sites have it), DataCorrupt, InvalidSpec (BankKeyMissing, BankKeyWrong, ...)."""
-    found = site or _only_site(bank, backup_id)
-    with way_out_of_damage(found, backup_id):
-        return BackupReader.open(bank.store, found, backup_id, bank.keys)
+    backup_site = site or _only_site(bank, backup_id)
+    with way_out_of_damage(backup_site, backup_id):
+        return BackupReader.open(bank.store, backup_site, backup_id, bank.keys)
 
 
 @contextmanager
 def way_out_of_damage(site: str, backup_id: BackupId) -> Iterator[None]:
-    """Add the commands that help to the message of a DataCorrupt."""
+    """Append the suggested recovery commands to the message of a DataCorrupt that the block raises."""
     try:
         yield
     except DataCorrupt as error:
@@ -423,12 +418,12 @@ def way_out_of_damage(site: str, backup_id: BackupId) -> Iterator[None]:
 
 
 def find_seal(bank: StoredBank, backup_id: BackupId, site: str | None) -> Sealed:
-    """Return the seal of the backup with this id. Raises SourceGone as `open_backup`, DataCorrupt."""
-    found = site or _only_site(bank, backup_id)
-    sealed = state.committed(bank.store, found, backup_id)
-    if sealed is None:
-        raise _not_found(bank, backup_id, f" of site {found}")
-    return sealed
+    """Return the commit record of a backup. Raises SourceGone as `open_backup` does, and DataCorrupt."""
+    backup_site = site or _only_site(bank, backup_id)
+    committed = state.committed(bank.store, backup_site, backup_id)
+    if committed is None:
+        raise _not_found(bank, backup_id, f" of site {backup_site}")
+    return committed
 
 
 def _only_site(bank: StoredBank, backup_id: BackupId) -> str:

@@ -1,4 +1,4 @@
-"""Reads a BackupBank and its Secrets as a bank file, with the rights of the user's kubeconfig."""
+"""Reads a BackupBank and its Secrets as a bank configuration file, with the permissions of the user's kubeconfig."""
 
 from __future__ import annotations
 
@@ -30,9 +30,8 @@ from cinderbank.stores.s3.user_credentials import key_in_file
 
 class AsFile(NamedTuple):
     fields: dict[str, Any]
-    """Of a bank file."""
     contents: Mapping[str, bytes]
-    """Of the files that these name."""
+    """The contents of the files that `fields` names."""
     title: str
     reread: Callable[[], S3Credentials] | None = None
     """Reads the Secret with the S3 keys again."""
@@ -42,9 +41,9 @@ def _cluster(place: ClusterBank) -> Cluster:
     try:
         api, namespace = kube_context.connect(place.kubeconfig, place.context)
     except InvalidSpec as error:
-        asked = f"there is no bank configuration file {place.name}." if place.name else "no bank is specified."
+        problem = f"there is no bank configuration file {place.name}." if place.name else "no bank is specified."
         raise InvalidSpec(
-            f"{asked} Give --bank FILE or --bank s3://BUCKET/PREFIX, or set {FILE_VARIABLE}. For a directory, give"
+            f"{problem} Give --bank FILE or --bank s3://BUCKET/PREFIX, or set {FILE_VARIABLE}. For a directory, give"
             f" --bank ./{place.name or 'DIRECTORY'}. For a BackupBank: {error.message}"
         ) from None
     kube_context.announce()
@@ -53,17 +52,16 @@ def _cluster(place: ClusterBank) -> Cluster:
 
 @contextmanager
 def bank_file_of(place: ClusterBank) -> Iterator[AsFile]:
-    """Keys stay in memory. For a bank with a web identity it names no S3 keys, so the user's own count.
-
-    Raises InvalidSpec, and what KubeApi raises."""
+    """Yield a BackupBank as a bank configuration file, whose keys stay in memory. With a web identity, it names no S3
+    credentials, so the user's own are used. Raises InvalidSpec and what `KubeApi` raises."""
     cluster = _cluster(place)
     raw = cluster.bank(place.name)
     spec, status = BackupBankSpec.read(raw["spec"], "spec"), BackupBank(raw).status
-    s3, known = spec.s3, status.encryption
+    s3, key_status = spec.s3, status.encryption
     secret = s3.credentials_secret_ref
     access = _s3_entries(cluster, secret.name) if secret else {}
     keys = _entries(cluster, spec.encryption.key_secret_ref.name) if spec.encryption else {}
-    removed = known.removed_key_ids if known else ()
+    removed = key_status.removed_key_ids if key_status else ()
     if keys and not (keys := {name: key for name, key in keys.items() if parse_kek(key, name).id not in removed}):
         raise InvalidSpec(f"all keys of {title(raw)} were removed from the bank", reason="BankKeyRetired")
     ca = _entries(cluster, s3.ca_secret_ref.name, s3.ca_secret_ref.key) if s3.ca_secret_ref else {}
@@ -82,7 +80,7 @@ def bank_file_of(place: ClusterBank) -> Iterator[AsFile]:
             "insecureSkipVerify": s3.insecure_skip_verify,
             "keyFiles": list(keys),
             "plainBackups": bool(spec.encryption and spec.encryption.plain_backups is PlainBackups.READABLE),
-            "newestDataKeyID": known.newest_data_key_id if known else None,
+            "newestDataKeyID": key_status.newest_data_key_id if key_status else None,
             "patches": spec.patches,
             "lock": spec.lock and spec.lock.dump(),
             "at": spec.at,
@@ -94,7 +92,7 @@ def bank_file_of(place: ClusterBank) -> Iterator[AsFile]:
 
 
 def _s3_entries(cluster: Cluster, name: str) -> dict[str, bytes]:
-    """Access key, secret key, and the session token if there is one."""
+    """Return the entries for the access key, the secret key and any session token, in that order."""
     return _entries(cluster, name, ACCESS_KEY_ID, SECRET_ACCESS_KEY, optional=SESSION_TOKEN)
 
 
@@ -105,24 +103,25 @@ def _s3_keys(cluster: Cluster, name: str) -> S3Credentials:
     return S3Credentials(access, secret, "".join(token) or None)
 
 
-def _entries(cluster: Cluster, name: str, *wanted: str, optional: str = "") -> dict[str, bytes]:
-    """These entries of a Secret, or all, by names that tell where they are from."""
+def _entries(cluster: Cluster, name: str, *required: str, optional: str = "") -> dict[str, bytes]:
+    """Return the requested entries of a Secret (by default all), keyed by "Secret NAMESPACE/NAME, KEY"."""
     where, data = f"Secret {cluster.namespace}/{name}", cluster.secret(name)
-    if not data or (missing := [key for key in wanted if key not in data]):
-        why = f"has no key {missing[0]}, only {', '.join(sorted(data)[:20])}" if data else "does not exist, or is empty"
-        raise InvalidSpec(f"{where} {why}; `cinderbank init` writes it", reason="SecretNotFound")
-    return {f"{where}, {key}": data[key] for key in (*(wanted or data), optional) if key in data}
+    if not data or (missing := [key for key in required if key not in data]):
+        problem = (
+            f"has no key {missing[0]}, only {', '.join(sorted(data)[:20])}" if data else "does not exist, or is empty"
+        )
+        raise InvalidSpec(f"{where} {problem}; `cinderbank init` writes it", reason="SecretNotFound")
+    return {f"{where}, {key}": data[key] for key in (*(required or data), optional) if key in data}
 
 
 def objects_of(place: ClusterBank) -> Mapping[str, str]:
-    """The VolumeBackups of the namespace, by the id of their backup."""
+    """Map backup IDs to the display names of their VolumeBackups in the bank's namespace."""
     found = ((VolumeBackup(raw).status.backup_id, title(raw)) for raw in _cluster(place).all(VOLUME_BACKUP))
     return {backup_id: name for backup_id, name in found if backup_id}
 
 
 def writer_of(place: ClusterBank, namespaces: Set[str]) -> tuple[str, set[str]]:
-    """Returns the id with which the operator of the BackupBank signs, and those of `namespaces` that may exist beside its
-    own."""
+    """Return the writer ID of the BackupBank's operator, and which of `namespaces`, other than its own, may exist."""
     cluster = _cluster(place)
     others = {each for each in namespaces if each != cluster.namespace and may_exist(cluster.api, each)}
     return BackupBank(cluster.bank(place.name)).status.writer_id or "", others
@@ -133,7 +132,7 @@ def namespace_of(place: ClusterBank) -> str:
 
 
 def backup_of(place: ClusterBank, given: str) -> tuple[ClusterBank, str, str]:
-    """Returns bank, site and id of backup/NAME or point/NAME. A bank that `place` names goes first: it may have a copy."""
+    """Return bank, site and ID of backup/NAME or point/NAME. Prefer a bank that `place` names: it may have a copy."""
     cluster, (kind, name) = _cluster(place), kind_and_name(given)
     if kind is None or (raw := cluster.get(kind, name)) is None:
         raise SourceGone(

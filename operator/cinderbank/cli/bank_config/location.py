@@ -1,4 +1,4 @@
-"""What --bank names: a bank file, a directory, a URL, or a BackupBank of a cluster."""
+"""Determines whether --bank names a bank configuration file, a directory, a URL or a BackupBank."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ OF_CLUSTER = ("namespace", "context", "kubeconfig")
 
 
 class ClusterBank(NamedTuple):
-    """A BackupBank. What is None has its default."""
+    """A reference to a BackupBank. None selects the default for a field."""
 
     name: str | None
     namespace: str | None
@@ -27,17 +27,17 @@ class ClusterBank(NamedTuple):
 
 
 BankPlace = Path | str | ClusterBank
-"""A Path is a bank file. A text is a URL or a directory, of which a Path would lose slashes."""
+"""A Path is a bank configuration file. A string is a URL or a directory, whose slashes a Path would drop."""
 
 
 def is_without_cluster(given: str) -> bool:
-    """True for what no BackupBank is called: a path, or a URL."""
+    """Return True if the form of `given` shows that it is a path or a URL, and not the name of a BackupBank."""
     return "/" in given or given.endswith((".yaml", ".yml", ".json")) or given in (".", "..", "~")
 
 
 def file_or_url(given: str) -> Path | str:
-    """Return a bank file as a Path, and a URL or a directory as a text that no BackupBank is called. Raises
-    InvalidSpec for an empty text, as a shell makes of an unset variable: it must not mean the current directory."""
+    """Return a bank configuration file as a Path, and a URL or directory as a string that cannot name a BackupBank.
+    Raises InvalidSpec for "", so that an unset shell variable does not select the current directory."""
     if not given:
         raise InvalidSpec("the bank is an empty string; name a bank configuration file, a directory or a URL")
     if given.lower().startswith(("s3://", "file:/")):
@@ -49,7 +49,8 @@ def file_or_url(given: str) -> Path | str:
 
 
 def _may_become_directory(path: str) -> bool:
-    """False for what may be a mistyped bank file or URL: as a new bank it would lack their keys and their site."""
+    """Return True if `path` does not exist and may be created as a directory bank. A possibly mistyped configuration
+    file or URL may not, because the new bank would lack the intended keys and site."""
     if "/" not in path or re.search(r":/|\?.*=", path) or os.path.exists(path.rstrip("/")):
         return False
     has_file = any(os.path.exists(path + suffix) for suffix in (".yaml", ".yml", ".json"))
@@ -57,12 +58,12 @@ def _may_become_directory(path: str) -> bool:
 
 
 def place_of(given: BankPlace | None, arguments: argparse.Namespace) -> BankPlace:
-    """For the verbs of `cinderbank bank`. An existing file goes before a BackupBank of its name."""
+    """Resolve --bank for `cinderbank bank`. An existing path takes precedence over a BackupBank of the same name."""
     if isinstance(given, Path | ClusterBank):
         return given
     cluster = [vars(arguments).get(name) for name in OF_CLUSTER]
-    if given is None and not any(cluster) and (named := os.environ.get(FILE_VARIABLE)):
-        return file_or_url(named)
+    if given is None and not any(cluster) and (from_environment := os.environ.get(FILE_VARIABLE)):
+        return file_or_url(from_environment)
     if given is not None and (
         not re.fullmatch("[a-z0-9][a-z0-9.-]*", given) or is_without_cluster(given) or os.path.exists(given)
     ):

@@ -1,4 +1,4 @@
-"""Says what follows from a step that cannot be taken back: a new bank, a new key, the first key of a used bank, locks."""
+"""Warnings about irreversible steps: a new bank, a new key, the first key of a bank with backups, and locks."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def of_new_bank(where: str, site: str, *, is_encrypted: bool) -> str:
 
 
 def of_first_key(store: ObjectStore, way_to_read: str) -> str:
-    """Empty unless the bank has backups and no key. `way_to_read` tells how to allow backups without encryption."""
+    """Return a warning if the bank has backups but no key, else "". `way_to_read` says how to keep them readable."""
     if list_keys(store).wrapped or next(listing.sealed_keys(store), None) is None:
         return ""
     return (

@@ -1,4 +1,4 @@
-"""What the verbs of `cinderbank files` share: which backup, which file system, which paths."""
+"""The options and helpers with which `cinderbank files` selects a backup, a file system and paths."""
 
 from __future__ import annotations
 
@@ -32,16 +32,16 @@ SOURCE = (
 
 
 def source_and_paths(arguments: argparse.Namespace) -> tuple[str, list[bytes]]:
-    """Raises InvalidSpec."""
-    words = [f"claim/{arguments.claim}", *arguments.words] if arguments.claim else arguments.words
-    if not words:
+    """Split the arguments into the volume, backup or PVC to read, and the paths in it. Raises InvalidSpec."""
+    operands = [f"claim/{arguments.claim}", *arguments.words] if arguments.claim else arguments.words
+    if not operands:
         raise InvalidSpec("name a volume, a backup or a --pvc; `cinderbank bank list` lists the backups")
-    return words[0], list(map(os.fsencode, words[1:]))
+    return operands[0], list(map(os.fsencode, operands[1:]))
 
 
 @contextmanager
 def open_volume(source: str, arguments: argparse.Namespace) -> Iterator[tuple[Volume, str]]:
-    """Yields the volume, and the id of its backup. Raises as `one_backup` and `opened`."""
+    """Open a backup in libguestfs, and yield it with its ID. Raises as `one_backup` and `open_guest_volume`."""
     require_program()
     with one_backup(source, arguments) as (bank, reader):
         if sys.stderr.isatty():
@@ -51,7 +51,7 @@ def open_volume(source: str, arguments: argparse.Namespace) -> Iterator[tuple[Vo
 
 
 def mount(volume: Volume, arguments: argparse.Namespace) -> None:
-    """Names the other file systems, as the wanted file may be in one of them."""
+    """Mount the selected file system. Without --file-system, also print the others, which may have the wanted file."""
     chosen = volume.mount(arguments.file_system)
     if chosen.caveat:
         print(chosen.caveat, file=sys.stderr)

@@ -61,8 +61,8 @@ def get(arguments: argparse.Namespace) -> int:
     with open_volume(source, arguments) as (volume, backup_id), formats.Bar() as bar:
         mount(volume, arguments)
         found = [(path, file, top_name(path, backup_id)) for path, file in map(volume.find, paths)]
-        if twice := [name for name, count in Counter(top for *_, top in found).items() if count > 1]:
-            raise InvalidSpec(f"two paths end in {shown(twice[0])}; fetch them into different places")
+        if duplicates := [name for name, count in Counter(top for *_, top in found).items() if count > 1]:
+            raise InvalidSpec(f"two paths end in {shown(duplicates[0])}; fetch them into different places")
         tally = _Tally(bar, sum(volume.used_bytes(path, file) for path, file, _ in found) if sys.stderr.isatty() else 0)
         streams = (tally.counted(volume.members(*each)) for each in found)
         if destination and not arguments.tar:

@@ -88,7 +88,7 @@ class _NewFile(Sink):
 
 
 def is_stdout(name: str) -> bool:
-    """True for `-`, /dev/stdout, /dev/fd/1, and links to these."""
+    """Return True for `-`, /dev/stdout, /dev/fd/1, and links to these."""
     return _descriptor_number(name) == _STDOUT
 
 
@@ -125,7 +125,7 @@ class Destination:
         return sys.stderr if self._number == _STDOUT or self._is_shared_with(sys.stdout) else sys.stdout
 
     def write(self, pieces: Iterable[bytes]) -> None:
-        """Write the whole output. Raises as `open`."""
+        """Write and complete the output. Raises the same errors as `open`."""
         with self.open() as sink:
             for piece in pieces:
                 sink.write(piece)
@@ -210,7 +210,7 @@ class Destination:
 
 
 def _create_temporary(path: Path) -> int:
-    """Where the file system allows it, the file has no name yet, so that a killed process leaves nothing behind."""
+    """Create a file and return its descriptor. It is unnamed if possible, so a killed process leaves nothing."""
     if sys.platform == "linux" and os.path.isdir("/proc/self/fd"):
         with suppress(OSError):
             return os.open(path.parent, os.O_WRONLY | os.O_TMPFILE, 0o600)
@@ -218,7 +218,7 @@ def _create_temporary(path: Path) -> int:
 
 
 def _copy_permissions(path: Path, old: os.stat_result, descriptor: int) -> None:
-    """Change only what differs, because file systems without owners refuse these calls."""
+    """Copy owner, ACL, SELinux label and mode. Skip needless calls: file systems without owners refuse them."""
     new = os.fstat(descriptor)
     if new.st_uid != old.st_uid:
         os.fchown(descriptor, old.st_uid, -1)

@@ -45,9 +45,9 @@ def require_unused(path: str) -> None:
     status = os.stat(path)
     devices = _overlapping_devices(status.st_rdev) if stat.S_ISBLK(status.st_mode) else {}
     loops = _backing_files()
-    own = [status, *(loops.pop(name) for name in devices.values() if name in loops)]
+    target_stats = [status, *(loops.pop(name) for name in devices.values() if name in loops)]
     for name, backing in loops.items():
-        if backing.st_rdev in devices or any(os.path.samestat(backing, each) for each in own):
+        if backing.st_rdev in devices or any(os.path.samestat(backing, each) for each in target_stats):
             raise _in_use(path, name)
     for name in (path, *devices.values()):
         with suppress(OSError), open(name, "r+b", buffering=0) as file:

@@ -1,7 +1,4 @@
-"""Formats the output of commands: tables for people, JSON for programs.
-
-Both are made from the same rows. A row is a dict whose keys are the field names in JSON.
-"""
+"""Formats output as tables or JSON. Both are built from the same rows, whose keys are the JSON field names."""
 
 from __future__ import annotations
 
@@ -36,12 +33,12 @@ def clean(text: str) -> str:
 
 
 def say(text: str) -> None:
-    """Prints a line that is not part of the result."""
+    """Print a message that is not part of the result on stderr, with control characters replaced."""
     print(clean(text), file=sys.stderr, flush=True)
 
 
 def print_result(output: str, document: Row, columns: str, rows: Iterable[Row]) -> None:
-    """Prints the document for `--output json`, and otherwise the table."""
+    """Print the document for `--output json`, and otherwise the table."""
     if output == "json":
         print_json(document)
     else:
@@ -55,16 +52,16 @@ def print_table(columns: str, rows: Iterable[Row]) -> int:
     those whose key ends in Bytes are shown in KiB, MiB and so on.
     """
     names = columns.split()
-    heads = [_HEADINGS.get(name) or _SUFFIX.sub("", name).upper() for name in names]
-    count, widths = 0, list(map(len, heads))
+    headings = [_HEADINGS.get(name) or _SUFFIX.sub("", name).upper() for name in names]
+    count, widths = 0, list(map(len, headings))
     source = iter(rows)
     while block := list(islice(source, ROWS_AT_ONCE)):
         cells = [[_cell(name, row[name]) for name in names] for row in block]
         widths = [max([w, *(len(r[i]) for r in cells)]) for i, w in enumerate(widths)]
-        rights = {i for i, name in enumerate(names) if _is_number(name, block[0][name])}
-        for row in cells if count else [heads, *cells]:
+        numeric = {i for i, name in enumerate(names) if _is_number(name, block[0][name])}
+        for row in cells if count else [headings, *cells]:
             padded = (
-                c.rjust(w) if i in rights else c.ljust(w) for i, (c, w) in enumerate(zip(row, widths, strict=True))
+                c.rjust(w) if i in numeric else c.ljust(w) for i, (c, w) in enumerate(zip(row, widths, strict=True))
             )
             print(Verbatim("  ".join(padded).rstrip()))
         count += len(cells)
@@ -125,7 +122,7 @@ def bar_text(percent: float, width: int) -> str:
 
 
 class Bar:
-    """A line with a progress bar on stderr, which is gone afterwards; prints nothing when that is not a terminal."""
+    """A progress bar on stderr that is erased on exit. It prints nothing unless stderr is a terminal."""
 
     def __init__(self) -> None:
         self._on = sys.stderr.isatty()

@@ -15,7 +15,7 @@ from typing import Any, TextIO
 
 
 class Verbatim(str):
-    """Text that is printed unchanged. Whoever creates it has escaped the parts that come from outside."""
+    """Text that is printed unchanged. Its creator must escape any untrusted parts."""
 
     __slots__ = ()
 
@@ -24,7 +24,7 @@ class Verbatim(str):
 
 
 def printable(text: str) -> str:
-    """Replaces each control character, including line feeds, by a question mark. Spaces of all scripts stay."""
+    """Replace each control character, including line feeds, with a question mark. All Unicode spaces are kept."""
     if text.isprintable():
         return text
     return "".join(c if c.isprintable() or unicodedata.category(c) == "Zs" else "?" for c in text)
@@ -51,7 +51,7 @@ class _Filter:
 
 @contextmanager
 def filtered(rewrite: Callable[[str], str] = str) -> Iterator[None]:
-    """Within the block, each line for stdout and stderr goes through `rewrite` and then through `printable`."""
+    """Within the block, pass each line for stdout and stderr through `rewrite` and then `to_printable`."""
     out: Any = _Filter(sys.stdout, rewrite)
     err: Any = _Filter(sys.stderr, rewrite)
     with redirect_stdout(out), redirect_stderr(err):

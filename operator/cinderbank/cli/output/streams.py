@@ -24,7 +24,7 @@ class _Descriptor(io.RawIOBase):
     def __init__(self, number: int) -> None:
         self._number = number
         self.error: OSError | None = None
-        """Why output was first lost. Later writes are still tried, because a disk may have room again."""
+        """The first write error. Later writes are still tried, because a disk may have free space again."""
         self.raises = False
 
     def writable(self) -> bool:
@@ -53,36 +53,36 @@ class _Descriptor(io.RawIOBase):
 def protected() -> Iterator[None]:
     """Within the block, the three standard streams exist, and a write to stdout or stderr raises no OSError."""
     _occupy_closed_descriptors()
-    before = sys.stdin, sys.stdout, sys.stderr
+    previous = sys.stdin, sys.stdout, sys.stderr
     sys.stdin = sys.stdin or io.StringIO()
-    sys.stdout, sys.stderr = ours = _protected(sys.stdout, 1), _protected(sys.stderr, 2)
+    sys.stdout, sys.stderr = wrapped = _protected(sys.stdout, 1), _protected(sys.stderr, 2)
     try:
         yield
     finally:
-        for stream in ours:
+        for stream in wrapped:
             loss_of(stream)
-        sys.stdin, sys.stdout, sys.stderr = before
+        sys.stdin, sys.stdout, sys.stderr = previous
 
 
 def loss_of(stream: TextIO) -> OSError | None:
-    """Flushes a protected stream. Returns the reason if any of its output was lost."""
+    """Flush a stream, and return the error if any of its output was lost, now or earlier."""
     try:
         stream.flush()
     except OSError as error:
         return error
-    descriptor = _descriptor_of(stream)
-    return descriptor.error if descriptor else None
+    writer = _descriptor_of(stream)
+    return writer.error if writer else None
 
 
 @contextmanager
 def stdout_required() -> Iterator[None]:
     """Within the block, a failed write to stdout raises OSError. For work that is useless without a reader."""
-    descriptor = _descriptor_of(sys.stdout) or _Descriptor(1)
-    before, descriptor.raises = descriptor.raises, True
+    writer = _descriptor_of(sys.stdout) or _Descriptor(1)
+    previous, writer.raises = writer.raises, True
     try:
         yield
     finally:
-        descriptor.raises = before
+        writer.raises = previous
 
 
 @contextmanager
@@ -113,7 +113,8 @@ def cleanup_on_termination() -> Iterator[None]:
 
 
 def _occupy_closed_descriptors() -> None:
-    """Otherwise the next file or socket would get the number, and with it our output and that of child processes."""
+    """Open a placeholder for each closed standard descriptor, because otherwise the next file or socket would get its
+    number, and with it our output and that of child processes."""
     for number in (0, 1, 2):
         try:
             os.fstat(number)
@@ -124,7 +125,7 @@ def _occupy_closed_descriptors() -> None:
 
 
 def _protected(stream: TextIO | None, number: int) -> TextIO:
-    """Python sets a standard stream to None if its descriptor was closed at the start."""
+    """Return a stream that records write errors. `stream` is None if descriptor `number` was closed at start-up."""
     if stream is not None:
         try:
             number = stream.fileno()

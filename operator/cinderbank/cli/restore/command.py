@@ -36,7 +36,7 @@ from cinderbank.kube.objects import VOLUME_RESTORE
 
 
 class _AsOf(argparse.Action):
-    """Stores the time, and as `as_of_text` what was typed."""
+    """Stores the parsed time as `as_of`, and the original text as `as_of_text`."""
 
     def __call__(
         self, parser: object, namespace: argparse.Namespace, values: object, option_string: object = None
@@ -118,9 +118,9 @@ def restore(arguments: argparse.Namespace) -> int:
     refuse_ceph_in_cluster(arguments)
     if is_local(arguments) and (found := given(arguments, *NEED_CLUSTER)):
         raise InvalidSpec(f"{label_of(found[0])} needs a cluster, and cannot be used with a bank configuration file")
-    for option, job in _JOBS.items():
+    for option, handler in _JOBS.items():
         if given(arguments, option):
-            return job(InCluster(cluster_of(arguments), arguments), arguments)
+            return handler(InCluster(cluster_of(arguments), arguments), arguments)
     with backend_of(arguments) as backend:
         kind = ServerRequest if arguments.server else AllVolumesRequest if arguments.all else RestoreRequest
         request = request_of(kind, arguments)
@@ -141,14 +141,13 @@ def restore(arguments: argparse.Namespace) -> int:
 
 
 def _check_server_options(arguments: argparse.Namespace) -> None:
-    """Raises InvalidSpec for options of `restore` that do not go together."""
     if arguments.server:
         if arguments.volumes or given(arguments, "--pvc", "--all-volumes", "--to-pvc"):
             raise InvalidSpec("--server cannot be combined with volumes, --pvc, --to-pvc, --all-volumes or --all-pvcs")
         if any(field.endswith("drill") for field, _ in arguments.set):
             raise InvalidSpec("--server cannot be combined with a drill; name the volumes instead")
-    elif useless := given(arguments, *(each.names[0] for each in OF_SERVER)):
-        raise InvalidSpec(f"{useless[0]} needs --server")
+    elif misplaced := given(arguments, *(each.names[0] for each in OF_SERVER)):
+        raise InvalidSpec(f"{misplaced[0]} needs --server")
 
 
 def _warn(warnings: Iterable[Warned]) -> None:
@@ -159,9 +158,9 @@ def _restore_servers(backend: Backend, request: ServerRequest, arguments: argpar
     from cinderbank.cli.servers import ServerRestore  # its SDK takes a second to load
 
     catalog, gaps = backend.catalogue(), backend.gaps()
-    among = {each.key: each for each in (*catalog.elsewhere, *(it.point for it in catalog.listed))}
+    points = {each.key: each for each in (*catalog.elsewhere, *(it.point for it in catalog.listed))}
     try:
-        servers = ServerRestore(request, members_of(catalog.listed), backend.cloud, [*among.values()])
+        servers = ServerRestore(request, members_of(catalog.listed), backend.cloud, [*points.values()])
     except CinderbankError:
         _warn(gaps)
         raise
@@ -169,10 +168,10 @@ def _restore_servers(backend: Backend, request: ServerRequest, arguments: argpar
 
 
 def _start(backend: Backend, plan: RestorePlan, arguments: argparse.Namespace, finish: Finish | None = None) -> int:
-    """Asks and starts. Interrupted restores continue whatever the answer is. Returns the exit code."""
+    """Confirm and start the plan, and return the exit code. Interrupted restores resume even if the user declines."""
     code = FAILED if plan.problems else OK
-    if plan.dry_runs and (stopped := review(plan, arguments)) is not None:
-        plan, code = dataclasses.replace(plan, objects={}), stopped
+    if plan.dry_runs and (stop_code := review(plan, arguments)) is not None:
+        plan, code = dataclasses.replace(plan, objects={}), stop_code
     if not (plan.objects or plan.existing):
         return code
     # If only a part of a set continues, there is no server to create.

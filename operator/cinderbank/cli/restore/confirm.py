@@ -22,7 +22,7 @@ FIRST_BACKUP_IS_FULL = "the first backup of a restored volume is a full backup"
 
 
 def review(plan: RestorePlan, arguments: argparse.Namespace, *, asks: bool = True) -> int | None:
-    """Shows the plan and asks. Returns None if the plan may start, and otherwise the exit code."""
+    """Show the plan and ask for confirmation. Return None if the plan may start, and otherwise the exit code."""
     show_restore_plan(plan, arguments)
     if arguments.dry_run:
         return FAILED if plan.problems else OK
@@ -43,12 +43,11 @@ def show_restore_plan(plan: RestorePlan, arguments: argparse.Namespace) -> None:
 def show_sheet(
     sheet: PlanTable, arguments: argparse.Namespace, fields: Row | None = None, lines: Iterable[tuple[str, object]] = ()
 ) -> None:
-    """Prints to stdout if the plan is the result of the command, else to stderr. JSON also gets the `fields`, and text
-    the `lines`."""
+    """Print a plan, to stdout in a dry run and otherwise to stderr. `fields` extend the JSON, `lines` the text."""
     as_of = vars(arguments).get("as_of")
     if arguments.dry_run and arguments.output == "json":
         refused = [{"name": label, **asdict(problem)} for label, problem in sheet.problems.items()]
-        plan = {
+        document = {
             "asOf": as_of,
             "context": kube_context.name(),
             "clouds": sheet.clouds,
@@ -56,7 +55,7 @@ def show_sheet(
             "warnings": sheet.warnings,
             "problems": refused,
         }
-        print_json({**plan, **(fields or {})})
+        print_json({**document, **(fields or {})})
         return
     with redirect_stdout(sys.stdout if arguments.dry_run else sys.stderr):
         if as_of:
@@ -69,13 +68,13 @@ def show_sheet(
         labels: dict[object, list[str]] = defaultdict(list)
         for label, problem in sheet.problems.items():
             labels[problem if problem.reason == NO_COMMON_RUN else label].append(label)
-        for own in labels.values():
-            print_labeled([("Not possible:", ", ".join(own)), *problem_lines(sheet.problems[own[0]])])
+        for group in labels.values():
+            print_labeled([("Not possible:", ", ".join(group)), *problem_lines(sheet.problems[group[0]])])
         print_labeled(("Attention:", text) for text in sheet.reminders)
 
 
 def remind(plan: PlanTable) -> None:
-    """Repeats after the progress output that runs are mixed, newer backups are skipped, or a group is left out."""
+    """Repeat, after the progress output, that runs are mixed, newer backups are skipped, or a group is omitted."""
     refused = dict.fromkeys(it for it in plan.problems.values() if it.reason == NO_COMMON_RUN)
     print_labeled((("Attention:", text) for text in plan.reminders), sys.stderr)
     print_labeled((("Not restored:", f"{each.message}. {each.action}") for each in refused), sys.stderr)
@@ -84,7 +83,7 @@ def remind(plan: PlanTable) -> None:
 def confirmed(
     count: int, arguments: argparse.Namespace, pods: Sequence[str] | None = None, *, standbys: int = 0
 ) -> bool:
-    """Asks whether to start `count` restores. With `pods` they are a swap."""
+    """Return True if the user agrees to start `count` restores. They are a rollback unless `pods` is None."""
     if pods is None and standbys:
         return asked(f"Restore {count} volume{'s' * (count > 1)}, and take {standbys} from the standby?", arguments)
     if pods is None:
@@ -95,7 +94,7 @@ def confirmed(
 
 
 def asked(question: str, arguments: argparse.Namespace) -> bool:
-    """True if the user agrees. Nobody can agree to a plan or a question that could not be shown."""
+    """Return True if the user agrees or gave --yes. Accept no reply if the plan or question could not be shown."""
     if arguments.yes:
         return True
     if context := kube_context.name():

@@ -1,4 +1,4 @@
-"""The options of `cinderbank restore` that swap or reserve the volumes of claims, and which of them go together."""
+"""The options of `cinderbank restore` that replace or reserve the volumes of PVCs, and their valid combinations."""
 
 from __future__ import annotations
 
@@ -16,8 +16,8 @@ def _old_and_new(given: str) -> tuple[str, str]:
     return pair(given)
 
 
-def _mapping(name: str, what: str) -> Option:
-    text = f"use another name for {what}; can be repeated"
+def _mapping(name: str, subject: str) -> Option:
+    text = f"use another name for {subject}; can be repeated"
     return Option(f"--map-{name}", type=_old_and_new, action="append", default=[], metavar="OLD=NEW", help=text)
 
 
@@ -70,7 +70,7 @@ _NEEDS = {
     "--all-namespaces": ("--all-pvcs",),
     "--map-namespace": ("--pvc", "--all-pvcs", "--replace"),
 }
-"""An option needs one of these."""
+"""Each key requires at least one of the listed options."""
 _OF_BACKUP = ("--as-of", "--site", "--tag", "--mixed-runs", "--same-run")
 _OF_VOLUME = ("--name", "--to-pvc", "--volume-type", "--availability-zone", "--size-gib", "--standby", *_MAPPINGS)
 _EXCLUDES = {
@@ -95,17 +95,17 @@ _ATTRIBUTES = {
 
 
 def given(arguments: argparse.Namespace, *options: str) -> list[str]:
-    """Returns those of these options that the command line has."""
+    """Return the `options` that are set on the command line."""
     return [each for each in options if vars(arguments)[_ATTRIBUTES.get(each, each[2:].replace("-", "_"))]]
 
 
 def label_of(option: str) -> str:
-    """Names an option in an error that `cinderbank rollback`, which has no --replace, can also report."""
+    """Return an option's name for an error message that must also suit `rollback`, which has no --replace."""
     return "a rollback" if option == "--replace" else option
 
 
 def check_claim_options(arguments: argparse.Namespace) -> None:
-    """Raises InvalidSpec for options that do not go together."""
+    """Raise InvalidSpec for an invalid combination of options."""
     for option in given(arguments, *_EXCLUDES):  # first, so that an undo is never told to add --replace
         if others := given(arguments, *_EXCLUDES[option]):
             raise InvalidSpec(f"{option} cannot be combined with {others[0]}")
@@ -114,23 +114,23 @@ def check_claim_options(arguments: argparse.Namespace) -> None:
             raise InvalidSpec(f"{option} needs {' or '.join(_NEEDS[option])}")
     for option in _MAPPINGS:
         pairs = vars(arguments)[option[2:].replace("-", "_")]
-        if twice := [old for old, new in pairs if dict(pairs)[old] != new]:
-            raise InvalidSpec(f"{option} gives {twice[0]!r} two new names; give one")
+        if conflicts := [old for old, new in pairs if dict(pairs)[old] != new]:
+            raise InvalidSpec(f"{option} gives {conflicts[0]!r} two new names; give one")
     for action in given(arguments, *_ACTIONS):
         _check_subject(arguments, label_of(action))
 
 
 def _check_subject(arguments: argparse.Namespace, action: str) -> None:
-    has_claims, words = bool(given(arguments, "--pvc", "--statefulset", "--selector")), arguments.volumes
-    ways = "--pvc NAME, --statefulset NAME or --selector LABELS"
+    has_pvcs, names = bool(given(arguments, "--pvc", "--statefulset", "--selector")), arguments.volumes
+    selectors = "--pvc NAME, --statefulset NAME or --selector LABELS"
     if arguments.undo:
-        is_restore = len(words) == 1 and kind_and_name(words[0])[0] in (None, VOLUME_RESTORE)
-        if has_claims == bool(words) or (words and not is_restore):
-            raise InvalidSpec(f"--undo needs either one restore/NAME, or {ways}")
-    elif words:
-        raise InvalidSpec(f"{action} is for PVCs, not for {words[0]!r}; select the backups with --as-of or --tag")
-    elif arguments.replace and not has_claims:
-        raise InvalidSpec(f"{action} needs {ways}")
+        is_restore = len(names) == 1 and kind_and_name(names[0])[0] in (None, VOLUME_RESTORE)
+        if has_pvcs == bool(names) or (names and not is_restore):
+            raise InvalidSpec(f"--undo needs either one restore/NAME, or {selectors}")
+    elif names:
+        raise InvalidSpec(f"{action} is for PVCs, not for {names[0]!r}; select the backups with --as-of or --tag")
+    elif arguments.replace and not has_pvcs:
+        raise InvalidSpec(f"{action} needs {selectors}")
     if fields := [
         name for name, _ in arguments.set if name.removeprefix("spec.").startswith(("source", "drill", "dry"))
     ]:

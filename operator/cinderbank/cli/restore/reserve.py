@@ -1,4 +1,4 @@
-"""`cinderbank restore --all-pvcs` and `--reserve`: confirms the restores, and says when the sync may begin."""
+"""`cinderbank restore --all-pvcs` and `--reserve`: starts the restores, and reports when GitOps may sync."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from cinderbank.kube.objects import Raw
 
 
 def reserve(backend: InCluster, arguments: argparse.Namespace) -> int:
-    """Returns the exit code."""
+    """Plan, confirm and start restores that reserve their volumes for PVCs. Return the exit code."""
     request = request_of(ReserveRequest if arguments.claim else AllPvcsRequest, arguments)
     plan = plan_reservations(backend, request)
     shown = replace(plan, problems={**plan.problems, **outlook_of(plan.namespaces, request).problems})
@@ -44,7 +44,7 @@ def reserve(backend: InCluster, arguments: argparse.Namespace) -> int:
 def _conclude(
     cluster: Cluster, plan: RestorePlan, request: ReserveRequest, arguments: argparse.Namespace, code: int
 ) -> int:
-    """Follows the restores if that was asked for, and says whether the sync may begin."""
+    """Wait for the restores if requested, print whether GitOps may create the PVCs, and return the exit code."""
     parts = dict(plan.namespaces)
     began, waits = time.monotonic(), bool(arguments.wait or arguments.timeout)
     for namespace, part in parts.items():

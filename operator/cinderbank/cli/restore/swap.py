@@ -1,4 +1,4 @@
-"""A rollback or its undo: confirms a swap of volumes, follows it, and shows the result."""
+"""Confirms a rollback or its undo, follows its progress, and prints the result."""
 
 from __future__ import annotations
 
@@ -40,15 +40,15 @@ def undo(backend: InCluster, arguments: argparse.Namespace) -> int:
 
 
 def run_swap(cluster: Cluster, arguments: argparse.Namespace, planner: Callable[[], RestorePlan]) -> int:
-    """Returns the exit code."""
+    """Plan and run a rollback or undo, or resume that of an earlier command. Return the exit code."""
     while (plan := planner()).earlier:
-        found = Swap([*map(ClaimRestore, plan.existing.values())])
+        earlier = Swap([*map(ClaimRestore, plan.existing.values())])
         if plan.earlier is Earlier.UNDONE:
-            _say_that_it_is_undone(arguments, found.members)
+            _say_that_it_is_undone(arguments, earlier.members)
             return OK
         if plan.earlier in _CONTINUED:
-            return _continue(cluster, arguments, found, _CONTINUED[plan.earlier])
-        if not _cancel(cluster, arguments, found):
+            return _continue(cluster, arguments, earlier, _CONTINUED[plan.earlier])
+        if not _cancel(cluster, arguments, earlier):
             return TRY_AGAIN
     if review(plan, arguments) is not None:
         return OK if arguments.dry_run and plan.objects else FAILED
@@ -62,25 +62,25 @@ def run_swap(cluster: Cluster, arguments: argparse.Namespace, planner: Callable[
     return code
 
 
-def _continue(cluster: Cluster, arguments: argparse.Namespace, found: Swap, state: str) -> int:
-    text = f"An earlier command {state}: {format_names([each.title for each in found.members])}."
+def _continue(cluster: Cluster, arguments: argparse.Namespace, earlier: Swap, state: str) -> int:
+    text = f"An earlier command {state}: {format_names([each.title for each in earlier.members])}."
     if arguments.dry_run:
         show_sheet(PlanTable("", [], [f"{text} Without --dry-run this command only shows the result."]), arguments)
         return OK
     say(text)
-    return _follow(cluster, arguments, [each.raw for each in found.members])
+    return _follow(cluster, arguments, [each.raw for each in earlier.members])
 
 
 def _cancel(cluster: Cluster, arguments: argparse.Namespace, found: Swap) -> bool:
-    """Returns True once all members have ended."""
+    """Cancel the restores of an earlier rollback and wait for them. Return True if all have ended."""
     say(f"An earlier command has left a set that cannot continue. It is canceled first: {format_names(found.claims)}.")
     for each in found.members:
         if not each.has_ended and not each.is_given_up:
             cluster.api.merge_patch(cluster.path(each.raw), {"spec": {"cancel": True}})
     ended = watch(cluster, [each.raw for each in found.members], arguments, lambda raw: ClaimRestore(raw).has_ended)
-    if left := [it.title for it in map(ClaimRestore, ended) if not it.has_ended]:
-        say(f"The cleanup of {format_names(left)} has not finished. Run this command again.")
-    return not left
+    if remaining := [it.title for it in map(ClaimRestore, ended) if not it.has_ended]:
+        say(f"The cleanup of {format_names(remaining)} has not finished. Run this command again.")
+    return not remaining
 
 
 def _follow(cluster: Cluster, arguments: argparse.Namespace, restores: list[Raw]) -> int:
@@ -90,10 +90,10 @@ def _follow(cluster: Cluster, arguments: argparse.Namespace, restores: list[Raw]
         _say_what_is_kept(arguments, [ClaimRestore(raw) for raw in found if is_ready(raw)])
         if all(map(is_ready, found)):
             if code := wait_for_pods(cluster, found, arguments, began):
-                return code  # not marked as reported, so the same command looks again and does not swap again
-            note = {"metadata": {"annotations": {REPORTED_ANNOTATION: "true"}}}
+                return code  # not marked as reported, so a repeated command checks the Pods and does not roll back
+            patch = {"metadata": {"annotations": {REPORTED_ANNOTATION: "true"}}}
             with suppress(CinderbankError):  # the next command then only repeats the result
-                cluster.api.merge_patch(cluster.path(found[0]), note)
+                cluster.api.merge_patch(cluster.path(found[0]), patch)
         elif not any(ClaimRestore(raw).is_given_up for raw in found):
             cancel = command(arguments, "cancel", ClaimRestore(found[0]).title)
             say("The operator replaces the volumes and restarts the Pods as soon as it can, even without this command.")
@@ -102,11 +102,11 @@ def _follow(cluster: Cluster, arguments: argparse.Namespace, restores: list[Raw]
             )
         return OK
 
-    def gives_up(found: Sequence[Raw]) -> bool:
-        """The others wait for a member that needs the user."""
+    def is_blocked(found: Sequence[Raw]) -> bool:
+        """Return True if a member needs the user's attention, because all other members wait for it."""
         return any(is_stalled(raw) and not ClaimRestore(raw).is_given_up for raw in found)
 
-    return follow(cluster, restores, arguments, is_stalled, finish, gives_up)
+    return follow(cluster, restores, arguments, is_stalled, finish, is_blocked)
 
 
 def _say_what_is_kept(arguments: argparse.Namespace, completed: Sequence[ClaimRestore]) -> None:

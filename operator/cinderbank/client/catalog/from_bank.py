@@ -31,19 +31,18 @@ class BackupRow(NamedTuple):
 
 
 def in_bank(bank: StoredBank, most: int) -> list[BackupRow]:
-    """Reads the newest `most` backups."""
     return read(bank, StoredCatalog(bank).newest(Choice(most), frozenset(), bank.now()).keys)
 
 
 def volumes_in_bank(bank: StoredBank, site: str | None) -> list[tuple[str, str]]:
-    """Site and id of each volume of one site that has a backup. Raises InvalidSpec if the site is not clear."""
+    """Return the site and ID of each backed-up volume of one site. Raises InvalidSpec if the site is not clear."""
 
     def has_backup(volume: VolumeListing) -> bool:
         return any(entry(bank.store, key) for key in volume.newest_first())
 
-    def volumes(of: str) -> list[tuple[str, str]]:
-        listed = volume_listing.of_site(bank.store, of, bank.now()).volumes
-        return sorted((of, each) for each in compress(listed, for_each(has_backup, listed.values(), READERS)))
+    def volumes(site_name: str) -> list[tuple[str, str]]:
+        listed = volume_listing.of_site(bank.store, site_name, bank.now()).volumes
+        return sorted((site_name, each) for each in compress(listed, for_each(has_backup, listed.values(), READERS)))
 
     sites = list(state.sites(bank.store))
     if site in sites and (own := volumes(site)):
@@ -56,15 +55,15 @@ def volumes_in_bank(bank: StoredBank, site: str | None) -> list[tuple[str, str]]
 
 
 def history_in_bank(bank: StoredBank, until: datetime | None) -> list[Point]:
-    """Of the backups begun before `until`: the oldest of each volume and its two newest, of which one may be unreadable
-    or too late. Also those that show whether a volume has changed since a restore."""
+    """Read a sample of the backups begun before `until`: each volume's oldest, its two newest (one may be unreadable or
+    too late), and those that show whether it has changed since a restore."""
     end, keys = volume_listing.END if until is None else first_id(until), list[PointKey]()
     listed: dict[tuple[str, str], VolumeListing] = {}
     for site in state.sites(bank.store):
         for volume in volume_listing.of_site(bank.store, site, bank.now()).volumes.values():
             listed[site, volume.volume_id] = volume
             count = volume.ids.before(end)
-            keys += (volume.key(place) for place in sorted({0, count - 2, count - 1}) if 0 <= place < count)
+            keys += (volume.key(index) for index in sorted({0, count - 2, count - 1}) if 0 <= index < count)
     found = [each.point for each in read(bank, keys)]
     return found + [each.point for each in read(bank, sorted(around_restores(found, listed).difference(keys)))]
 
@@ -75,22 +74,22 @@ def read(bank: StoredBank, keys: Sequence[PointKey]) -> list[BackupRow]:
 
 
 def row_of(bank: StoredBank, key: PointKey, fault: str = "") -> BackupRow | None:
-    """None if the backup was never committed, or was deleted in the meantime."""
-    seen = StoredCatalog(bank).look(key)
-    if not isinstance(seen, Described):
-        return None if seen is None else BackupRow(Point(key, begun_at(key.backup_id), unreadable=seen))
-    point = Point.of(seen.about, fault, seen.fingerprint)
-    return BackupRow(point, Server.from_text(seen.about.server), seen.about.bootable)
+    """Read a backup's manifest. Return None if the backup was never committed, or was deleted in the meantime."""
+    described = StoredCatalog(bank).look(key)
+    if not isinstance(described, Described):
+        return None if described is None else BackupRow(Point(key, begun_at(key.backup_id), unreadable=described))
+    point = Point.of(described.about, fault, described.fingerprint)
+    return BackupRow(point, Server.from_text(described.about.server), described.about.bootable)
 
 
 def volumes_called(bank: StoredBank, name: str, site: str | None) -> list[VolumeId]:
-    """The volumes that have this name or claim in their first or last backups. Raises SourceGone if there is none."""
-    known = [each for each in history_in_bank(bank, None) if site in (None, each.key.site)]
-    names = ((each, (each.name, "/".join(each.claim or ()), (each.claim or ("", ""))[1])) for each in known)
-    if found := sorted({each.key.volume_id for each, called in names if name in called}):
+    """Return the volumes that have this name or PVC in their first or last backups, or raise SourceGone."""
+    points = [each for each in history_in_bank(bank, None) if site in (None, each.key.site)]
+    names = ((each, (each.name, "/".join(each.claim or ()), (each.claim or ("", ""))[1])) for each in points)
+    if found := sorted({each.key.volume_id for each, aliases in names if name in aliases}):
         return found
     locked = " Without an encryption key, names in encrypted backups cannot be read." * any(
-        each.is_locked for each in known
+        each.is_locked for each in points
     )
     raise SourceGone(
         f"there is no backup of a volume or PVC named {name!r}; `cinderbank bank list` shows the names.{locked}",

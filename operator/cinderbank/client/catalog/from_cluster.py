@@ -24,37 +24,37 @@ from cinderbank.runs.state import Phase
 
 
 def point_of(raw: Raw) -> Point | None:
-    """The backup that a RecoveryPoint or a VolumeBackup shows. None if it shows none."""
+    """Return the backup that a RecoveryPoint or a VolumeBackup represents, or None if it represents none."""
     return _mirrored(RecoveryPoint(raw)) if raw["kind"] == RECOVERY_POINT else _made(raw)
 
 
 def _mirrored(point: RecoveryPoint) -> Point | None:
     spec, status, ready = point.spec, point.status, point.condition("Ready")
-    key, taken = PointKey(spec.site, BackupId(spec.backup_id), VolumeId(spec.volume_id)), status.snapshot_time
+    key, snapshot_at = PointKey(spec.site, BackupId(spec.backup_id), VolumeId(spec.volume_id)), status.snapshot_time
     if not all(key):
         return None
-    if taken is None:
+    if snapshot_at is None:
         return Point(key, begun_at(key.backup_id), unreadable=Unreadable(ready.reason or "Pending", ready.message))
     fault, name = "" if ready.status == "True" else DAMAGED, status.volume_name or ""
-    about = name, status.backup_name or "", status.tags, status.lineage or {}
-    return Point(key, taken, *about, fault=fault, fingerprint=status.fingerprint or "")
+    details = name, status.backup_name or "", status.tags, status.lineage or {}
+    return Point(key, snapshot_at, *details, fault=fault, fingerprint=status.fingerprint or "")
 
 
 def _made(raw: Raw) -> Point | None:
     backup = VolumeBackup(raw)
     status = backup.status
-    taken, source, site, backup_id = status.snapshot_taken_at, status.source, status.site, status.backup_id
-    is_made = status.phase is Phase.COMPLETED or backup.holds("Ready")
-    if not (is_made and taken and source and site and backup_id) or backup.is_deleting:
+    snapshot_at, source, site, backup_id = status.snapshot_taken_at, status.source, status.site, status.backup_id
+    is_done = status.phase is Phase.COMPLETED or backup.holds("Ready")
+    if not (is_done and snapshot_at and source and site and backup_id) or backup.is_deleting:
         return None
     key, banked = PointKey(site, BackupId(backup_id), VolumeId(source.id)), backup.condition("Banked")
     fault = f"{title(raw)} reports: {banked.message}" if banked.status == "False" else ""
     name = backup.spec.backup_name or backup.metadata.name
-    return Point(key, taken, source.name, name, _tags(backup), source.metadata, fault=fault)
+    return Point(key, snapshot_at, source.name, name, _tags(backup), source.metadata, fault=fault)
 
 
 def claim_in(raw: Raw) -> str:
-    """NAMESPACE/NAME of the claim that a RecoveryPoint or a VolumeBackup is of; empty for none."""
+    """Return NAMESPACE/NAME of the PVC that a RecoveryPoint or a VolumeBackup has backed up, or ""."""
     if raw["kind"] != VOLUME_BACKUP:
         return RecoveryPoint(raw).status.claim or ""
     backup = VolumeBackup(raw)
@@ -62,45 +62,44 @@ def claim_in(raw: Raw) -> str:
 
 
 def _tags(backup: VolumeBackup) -> dict[str, str]:
-    """The tags that a VolumeBackup has written, as far as a choice depends on them."""
+    """Reconstruct those tags of a VolumeBackup's manifest that a selector needs."""
     results = {TOGETHER_TAG: backup.condition("Together"), CONSISTENT_TAG: backup.condition("Consistent")}
     tags = {**backup.spec.tags, **(backup.status.source_tags or {})}
-    if (claim := backup.status.claim) and claim.name:
-        tags |= {lineage.CLAIM_NAMESPACE_TAG: backup.metadata.namespace, lineage.CLAIM_NAME_TAG: claim.name}
+    if (pvc := backup.status.claim) and pvc.name:
+        tags |= {lineage.CLAIM_NAMESPACE_TAG: backup.metadata.namespace, lineage.CLAIM_NAME_TAG: pvc.name}
     return tags | {tag: each.status.lower() for tag, each in results.items() if each.type}
 
 
 def made_in(cluster: Cluster, bank: str) -> Iterator[BackupRow]:
-    """The backups that the VolumeBackups of the namespace have made in this BackupBank."""
+    """Yield the backups that the VolumeBackups of the namespace have made in this BackupBank."""
     return _listed(raw for raw in cluster.all(VOLUME_BACKUP) if VolumeBackup(raw).spec.bank_ref.name == bank)
 
 
 def made_elsewhere(cluster: Cluster, bank: str, wanted: BackupSelector) -> list[Point]:
-    """Of each volume, the newest matching backup that the VolumeBackups of the namespace have made in another
-    BackupBank. Its fault says where it is."""
+    """Return each volume's newest matching VolumeBackup in another BackupBank. Its `fault` names that bank."""
     found = []
     for raw in cluster.all(VOLUME_BACKUP):
         other = VolumeBackup(raw).spec.bank_ref.name
         if other != bank and (point := point_of(raw)) and not point.fault:
             found.append(replace(point, fault=f"it was made in BackupBank {other}; add --bank {other}"))
-    fitting = (each for each in found if is_in_time(each, wanted) and has_tags(each, wanted))
-    return [own[0] for own in by_volume(fitting).values()]
+    matching = (each for each in found if is_in_time(each, wanted) and has_tags(each, wanted))
+    return [own[0] for own in by_volume(matching).values()]
 
 
 def in_cluster(cluster: Cluster, bank: str) -> list[BackupRow]:
-    """Reads the RecoveryPoints of a BackupBank, and its VolumeBackups. A problem that either shows counts."""
+    """Merge the RecoveryPoints and VolumeBackups of a BackupBank into rows. A problem that either shows counts."""
     found = {each.point.key: each for each in made_in(cluster, bank)}
     for point, server, bootable in _listed(cluster.all(RECOVERY_POINT, f"{BANK_LABEL}={bank}")):
-        made = found.setdefault(point.key, BackupRow(point))
+        row = found.setdefault(point.key, BackupRow(point))
         if not (point.unreadable and point.unreadable.reason == "Pending"):
-            fault = point.fault or made.point.fault
-            found[point.key] = BackupRow(replace(point, fault=fault), server or made.server, bootable)
+            fault = point.fault or row.point.fault
+            found[point.key] = BackupRow(replace(point, fault=fault), server or row.server, bootable)
     return list(found.values())
 
 
 def up_to_standby(cluster: Cluster, bank: str) -> list[BackupRow]:
-    """As `in_cluster`, but the newest backup of a volume with a standby is its recovery point. The other volumes stay in
-    the list, so that a plan reports them."""
+    """List the backups of a BackupBank, but for a volume with a standby only up to the standby's recovery point. The
+    other volumes stay in the list, so that a plan reports them."""
     ready = {point.volume: point for point in map(Point.of, recovery_points(cluster.api, cluster.namespace, bank))}
     rows = {each.key: BackupRow(each) for each in ready.values()}
     for row in in_cluster(cluster, bank):
@@ -125,17 +124,17 @@ def _server_and_bootable(raw: Raw) -> tuple[Server | None, bool]:
 
 
 def _validated(server: Server | None) -> Server | None:
-    """A restore acts on it, so a view is not enough. Raises InvalidSpec."""
+    """Parse a server's unvalidated view, because a restore acts on it. None if it is empty. Raises InvalidSpec."""
     return Server.read(stored(server), "server") if stored(server) else None
 
 
 def lacks_volumes(catalog: CatalogStatus) -> bool:
-    """True if the limit of the catalogue may hide a volume. An earlier operator does not count volumes."""
+    """Return True if the limit of the catalog may hide a volume. An earlier operator does not count volumes."""
     return bool(catalog.left_out) and catalog.volumes_left_out != 0
 
 
 def catalogue_gaps(bank: Raw, *, newest_only: bool = False) -> list[Warned]:
-    """Warns if the RecoveryPoints of this BackupBank may lack backups; with `newest_only`, the newest of a volume."""
+    """Warn if the RecoveryPoints of this BackupBank may lack backups; with `newest_only`, the newest of a volume."""
     found = BackupBank(bank)
     spec, status = found.spec.catalog, or_empty(found.status.catalog, CatalogStatus)
     causes = {
@@ -145,5 +144,5 @@ def catalogue_gaps(bank: Raw, *, newest_only: bool = False) -> list[Warned]:
         "it has a selector": any(stored(spec.selector).values()),
         "it omits backups": (lacks_volumes(status) if newest_only else status.left_out) or status.names_taken,
     }
-    why = ", and ".join(text for text, holds in causes.items() if holds)
-    return [Warned(NOT_ALL_SEARCHED, f"the catalog of {title(bank)} may lack backups: {why}")] if why else []
+    reason = ", and ".join(text for text, holds in causes.items() if holds)
+    return [Warned(NOT_ALL_SEARCHED, f"the catalog of {title(bank)} may lack backups: {reason}")] if reason else []

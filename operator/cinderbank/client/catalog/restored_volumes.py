@@ -1,4 +1,4 @@
-"""Tells a restored volume from the original, which often has the same name."""
+"""Distinguishes a restored volume from the original, which often has the same name."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from cinderbank.lineage import RESTORE_UID, RESTORED_AT, RESTORED_FROM
 
 
 def restored_text(metadata: Mapping[str, str]) -> str:
-    """Takes the metadata of a volume. Empty unless a restore made it. Earlier releases recorded neither time nor source."""
+    """Return "restored TIME from ID" for a restored volume's metadata, else "". Old releases recorded no time or ID."""
     if RESTORE_UID not in metadata and RESTORED_FROM not in metadata:
         return ""
     at, source = time_of(metadata.get(RESTORED_AT)), metadata.get(RESTORED_FROM, "")

@@ -27,18 +27,18 @@ class Synced(NamedTuple):
 
 
 def takes_requests(bank: Raw) -> bool:
-    """False if the catalog is suspended or was never synced, or if the operator is of an earlier release."""
+    """Return False if the catalog is suspended or was never synced, or if the operator is of an earlier release."""
     return _catalog(bank).observed_request is not None and not BackupBank(bank).spec.catalog.suspend
 
 
 def request_sync(cluster: Cluster, bank: Raw) -> Raw:
-    """Does not wait. Raises what KubeApi raises."""
+    """Annotate the BackupBank to request a catalog sync, without waiting for it. Raises what KubeApi raises."""
     metadata = {"uid": bank["metadata"]["uid"], "annotations": {SYNC_ANNOTATION: secrets.token_hex(8)}}
     return cluster.api.merge_patch(cluster.path(bank), {"metadata": metadata})
 
 
 def synced(cluster: Cluster, bank: Raw) -> Synced:
-    """Waits for a sync that begins after this call. A failure is only a warning: it must not prevent a restore."""
+    """Request a new catalog sync and wait for it. A failure is only a warning: it must not prevent a restore."""
     if not takes_requests(bank):
         return Synced(bank)
     deadline, requests = time.monotonic() + PATIENCE_SECONDS, set[str]()
@@ -64,8 +64,8 @@ def _catalog(bank: Raw) -> CatalogStatus:
     return or_empty(BackupBank(bank).status.catalog, CatalogStatus)
 
 
-def _outdated(bank: Raw, why: str) -> Synced:
+def _outdated(bank: Raw, reason: str) -> Synced:
     at = _catalog(bank).last_sync_time
     since = f" made after {at:%Y-%m-%dT%H:%M:%SZ}" if at else ""
-    message = f"the catalog of {title(bank)} may lack backups{since}, because it could not be synced now: {why}"
+    message = f"the catalog of {title(bank)} may lack backups{since}, because it could not be synced now: {reason}"
     return Synced(bank, (Warned(NOT_ALL_SEARCHED, message),))

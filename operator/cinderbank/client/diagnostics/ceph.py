@@ -16,7 +16,7 @@ _TOPIC = "ceph"
 
 
 def examine_files(files: CephFiles, glance_pools: Sequence[str]) -> Iterator[Finding]:
-    """Checks a key that may be meant for backups or for restores."""
+    """Check a key that may be meant for backups or for restores."""
     yield (libraries := _libraries())
     if libraries.level == "ok":
         yield from _key(lambda: files.access, glance_pools, writes=None)
@@ -24,7 +24,7 @@ def examine_files(files: CephFiles, glance_pools: Sequence[str]) -> Iterator[Fin
 
 
 def examine_clusters(clusters: Sequence[CephCluster], glance_pools: Sequence[str]) -> Iterator[Finding]:
-    """Checks the keys of the operator."""
+    """Check the keys of the operator."""
     yield (libraries := _libraries())
     for cluster in clusters:
         if libraries.level == "ok":
@@ -67,7 +67,7 @@ def _cluster(cluster: CephCluster, glance_pools: Sequence[str]) -> Iterator[Find
 
 
 def _key(read: Callable[[], CephAccess], glance_pools: Sequence[str], *, writes: bool | None) -> Iterator[Finding]:
-    """`writes` is None if the purpose of the key is not known."""
+    """Check a Ceph key's access to each pool. `writes` is True for a restore key, and None for an unknown purpose."""
     try:
         access = read()
         found = permissions(access, [*access.pools, *glance_pools])

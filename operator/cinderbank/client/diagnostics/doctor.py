@@ -38,11 +38,11 @@ ANY_TYPE = " "
 NOTHING = "cinderbank-doctor"
 """No image has this name, and no snapshot this tag."""
 SLOW_GIB_PER_HOUR = 180
-"""50 MiB/s: what is assumed of a cloud that converts a volume."""
+"""The assumed speed at which a cloud converts a volume: 50 MiB/s."""
 
 
 def examine(cluster: Cluster, bank: str | None, credentials: Mapping[str, str] | None) -> Iterator[Finding]:
-    """Yields the findings of all checks. Raises only if the banks cannot be listed: then nothing can be checked."""
+    """Yield the findings of all checks. Raises only if the banks cannot be listed: then nothing can be checked."""
     list(cluster.all(BACKUP_BANK))
     yield from tried("CRDs", _definitions(cluster))
     yield from tried("operator", _operator(cluster))
@@ -58,13 +58,13 @@ def _some(names: Sequence[str]) -> str:
 
 
 def _definitions(cluster: Cluster) -> Iterator[Finding]:
-    others = []
+    mismatched = []
     for each in RESOURCES:
         annotations = at(cluster.api.get(crd_path(each.kind)), "metadata.annotations") or {}
         if annotations.get(HASH_ANNOTATION) != schema_hash(each):
-            others.append(each.kind)
-    if others:
-        text = f"Missing, or from a different release than this CLI: {_some(others)}. Install the same release of both."
+            mismatched.append(each.kind)
+    if mismatched:
+        text = f"Missing, or from a different release than this CLI: {_some(mismatched)}. Install the same release of both."
         yield Finding("warning", "CRDs", text)
     else:
         yield Finding("ok", "CRDs", "They are from the same release as this CLI.")
@@ -94,7 +94,7 @@ def _objects(cluster: Cluster) -> Iterator[Finding]:
 
 
 def examine_objects(objects: Sequence[Raw]) -> Iterator[Finding]:
-    """Objects of one kind with the same reason share a finding. What has ended is only a warning."""
+    """Yield findings about objects, one for each kind and reason. The problem of an ended run is only a warning."""
     by_reason: dict[tuple[Level, str, str], list[tuple[str, Problem]]] = defaultdict(list)
     for raw in objects:
         level: Level = "warning" if is_over(raw) else "problem"
@@ -103,9 +103,9 @@ def examine_objects(objects: Sequence[Raw]) -> Iterator[Finding]:
                 by_reason[level, WORDS[raw["kind"]], problem.reason].append((title(raw), problem))
         if raw["kind"] == BACKUP_BANK and is_ready(raw):
             bank = BackupBank(raw)
-            how = "encrypted" if bank.status.encryption and bank.status.encryption.encrypted else "not encrypted"
+            encryption = "encrypted" if bank.status.encryption and bank.status.encryption.encrypted else "not encrypted"
             mode = AccessMode.READ_ONLY if is_read_only(bank.spec) else bank.spec.access_mode
-            yield Finding("ok", "bank", f"{title(raw)} is ready: {mode}, {how}.")
+            yield Finding("ok", "bank", f"{title(raw)} is ready: {mode}, {encryption}.")
             if bank.status.patches is False and bank.spec.patches is None and not is_read_only(bank.spec):
                 text = (
                     f"{title(raw)} stores whole chunks, so an incremental backup of a database is almost as large as a"
@@ -138,12 +138,12 @@ def _cloud(cluster: Cluster, credentials: Mapping[str, str]) -> Iterator[Finding
     with connected(cloud) as connection:
         entry = parse_cloud(cloud.clouds_yaml, cloud.name)
         yield from examine_project(connection, entry.auth_url)
-    of_nodes = replace(cloud, name=credentials.get("nodesCloudName", cloud.name))
-    yield from tried("devices", _devices(cluster, of_nodes, entry.auth_url, bool(entry.endpoint_overrides)))
+    nodes_cloud = replace(cloud, name=credentials.get("nodesCloudName", cloud.name))
+    yield from tried("devices", _devices(cluster, nodes_cloud, entry.auth_url, bool(entry.endpoint_overrides)))
 
 
 def examine_project(connection: Connection, auth_url: str) -> Iterator[Finding]:
-    """Checks what docs/clouds.md asks of a cloud, as far as reading shows it. Raises if the volumes cannot be listed."""
+    """Check the requirements of docs/clouds.md with read-only requests. Raises if the volumes cannot be listed."""
     cinder = OpenStackCinder(connection)
     volumes = cinder.volumes()
     size = f"Volumes in the project: {len(volumes)}, with {sum(each.size_gib for each in volumes)} GiB."
@@ -162,7 +162,7 @@ def examine_project(connection: Connection, auth_url: str) -> Iterator[Finding]:
 
 
 def versions_finding(newest: Mapping[str, tuple[int, ...]]) -> Finding:
-    """`newest` has the highest microversion of each service."""
+    """Check that Cinder and Nova are recent enough. `newest` has the highest microversion of each service."""
 
     def lacks(service: str, needed: str) -> bool:
         return service in newest and newest[service] < tuple(map(int, needed.split(".")))
@@ -182,7 +182,7 @@ def versions_finding(newest: Mapping[str, tuple[int, ...]]) -> Finding:
 
 
 def _rights_finding(connection: Connection, cinder: OpenStackCinder) -> Finding:
-    """No service shows its policies. So this tries the lists, and judges the rest by the roles."""
+    """Check the permissions by listing snapshots and images, then by the roles: no service shows its policies."""
     cinder.snapshots_tagged(BACKUP_TAG, NOTHING)
     try:
         OpenStackGlance(connection).images_named(NOTHING)
@@ -192,17 +192,17 @@ def _rights_finding(connection: Connection, cinder: OpenStackCinder) -> Finding:
 
 
 def roles_finding(roles: Sequence[str]) -> Finding:
-    names, has = {each.lower().strip("_") for each in roles}, f"The credentials have the roles {_some(roles)}."
+    names, summary = {each.lower().strip("_") for each in roles}, f"The credentials have the roles {_some(roles)}."
     if names & {"member", "admin"}:
-        return Finding("ok", "rights", has)
+        return Finding("ok", "rights", summary)
     if names == {"reader"}:
-        return Finding("problem", "rights", f"{has} They cannot create resources. Give them the role member.")
+        return Finding("problem", "rights", f"{summary} They cannot create resources. Give them the role member.")
     text = "Check that they have the permissions that docs/clouds.md lists; by default that requires the role member."
-    return Finding("note", "rights", f"{has if roles else 'Keystone names no role of the credentials.'} {text}")
+    return Finding("note", "rights", f"{summary if roles else 'Keystone names no role of the credentials.'} {text}")
 
 
 def token_finding(lifetime: timedelta | None, volumes: Sequence[VolumeFacts]) -> Finding:
-    """Cinder calls Glance with our token after it has converted a volume."""
+    """Check that a token outlasts the conversion of each volume, after which Cinder calls Glance with it."""
     if lifetime is None:
         return Finding("note", "tokens", "Keystone does not say how long a token is valid.")
     text = f"A token is valid for {lifetime.total_seconds() / 60:.0f} minutes."
@@ -220,7 +220,7 @@ def _larger(volumes: Sequence[VolumeFacts], gib: float) -> str:
 
 
 def quota_finding(left: QuotaLeft | None, volumes: Sequence[VolumeFacts]) -> Finding:
-    """Whether the backup of each volume would begin, once the running backups and drills have ended."""
+    """Check that the free quota (`left`) allows a backup of each volume, once running backups and drills end."""
     needs = "A running backup needs one snapshot, one volume, and twice the size of its volume."
     if left is None:
         return Finding("note", "quota", f"Cinder does not show the quota. {needs}")
@@ -235,14 +235,14 @@ def quota_finding(left: QuotaLeft | None, volumes: Sequence[VolumeFacts]) -> Fin
         if is_temporary(each) and {BACKUP_TAG, DRILL_TAG} & each.metadata.keys()
     ]
 
-    def lack(size_gib: int, volume_type: str) -> str:
+    def quota_error(size_gib: int, volume_type: str) -> str:
         found = shortage(left, [Need(size_gib, volume_type)], running)
         return "" if found is None or found.passes else found.message
 
-    if lack(1, ANY_TYPE):
+    if quota_error(1, ANY_TYPE):
         return Finding("problem", "quota", f"{text} {needs} Free or raise the quota.")
-    if large := [each for each in volumes if not is_temporary(each) and lack(each.size_gib, each.volume_type)]:
-        text += f" That is too little for {_larger(large, 0)}: {lack(large[0].size_gib, large[0].volume_type)}."
+    if large := [each for each in volumes if not is_temporary(each) and quota_error(each.size_gib, each.volume_type)]:
+        text += f" That is too little for {_larger(large, 0)}: {quota_error(large[0].size_gib, large[0].volume_type)}."
         return Finding("warning", "quota", f"{text} {needs} Free or raise the quota.")
     return Finding("ok", "quota", text)
 
@@ -287,26 +287,26 @@ def size_finding(left_mib: int | None, volumes: Sequence[VolumeFacts]) -> Findin
     return Finding("note", "image size", f"{cap}, and no volume is larger.")
 
 
-def _devices(cluster: Cluster, of_nodes: JobCloud, auth_url: str, has_overrides: bool) -> Iterator[Finding]:
-    deployments, lacks = operators(cluster), []
+def _devices(cluster: Cluster, nodes_cloud: JobCloud, auth_url: str, has_overrides: bool) -> Iterator[Finding]:
+    deployments, causes = operators(cluster), []
     if not any(setting(raw, "DEVICES") in (["true"], ["True"], ["1"]) for raw in deployments):
-        lacks.append("the chart's value `devices.enabled` is not true")
+        causes.append("the chart's value `devices.enabled` is not true")
     if not any(auth_url.rstrip("/") in setting(raw, "CSI_AUTH_URLS") for raw in deployments):
-        lacks.append(f"the chart's value `settings.CINDERBANK_CSI_AUTH_URLS` does not name {auth_url}")
+        causes.append(f"the chart's value `settings.CINDERBANK_CSI_AUTH_URLS` does not name {auth_url}")
     if has_overrides:
-        lacks.append("clouds.yaml overrides an endpoint")
+        causes.append("clouds.yaml overrides an endpoint")
     nodes = cluster.api.list_all("/apis/storage.k8s.io/v1/csinodes")
     ids = [each["nodeID"] for raw in nodes for each in at(raw, "spec.drivers") or () if each["name"] == CSI_DRIVER]
     if not ids:
-        lacks.append(f"no node runs the CSI driver {CSI_DRIVER}")
-    elif not _has_server(of_nodes, ids):
-        lacks.append("the nodes are not servers of this project (see `init --nodes-cloud`)")
-    if lacks:
+        causes.append(f"no node runs the CSI driver {CSI_DRIVER}")
+    elif not _has_server(nodes_cloud, ids):
+        causes.append("the nodes are not servers of this project (see `init --nodes-cloud`)")
+    if causes:
         has_ceph = any(setting(raw, "CEPH_CLUSTERS") for raw in deployments)
         volumes = "Volumes that cannot use the Ceph transport" if has_ceph else "Volumes"
         text = (
             f"{volumes} go through Glance, which is slower than attaching them if they hold a lot of data"
-            f" (docs/transport.md): {'; '.join(lacks)}."
+            f" (docs/transport.md): {'; '.join(causes)}."
         )
         yield Finding("note", "devices", text)
     else:

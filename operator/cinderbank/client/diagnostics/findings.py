@@ -22,7 +22,8 @@ class Finding:
 
 
 def tried(topic: str, check: Iterator[Finding]) -> Iterator[Finding]:
-    """The operator may have rights and routes that the user does not have, so a lack of these is only a note."""
+    """Yield a check's findings, and convert its error to one. A missing Kubernetes permission or network route is only
+    a note, because the operator may have it."""
     try:
         yield from check
     except CinderbankError as error:

@@ -19,11 +19,10 @@ from cinderbank.kube.paths import events_path, namespace_path
 from cinderbank.logs import redact
 
 SEARCHED_LINES = 20_000
-"""Of each Pod."""
 
 
 class Line(NamedTuple):
-    """Its text is not trusted."""
+    """One Event or log record. Its text is not trusted."""
 
     time: datetime | None
     source: str
@@ -40,13 +39,13 @@ class Log(NamedTuple):
 
 
 def log_of(cluster: Cluster, raw: Raw | None) -> Log:
-    """Without an object: all lines of the operator. Raises what KubeApi raises, except Forbidden."""
+    """Return an object's Events and log lines, or all operator lines. Raises KubeApi's errors, except Forbidden."""
     lines, gaps = list[Line](), list[str]()
-    for what, reading in (("Events", _events(cluster, raw)), ("The operator's log", _of_pods(cluster, raw, gaps))):
+    for label, reading in (("Events", _events(cluster, raw)), ("The operator's log", _of_pods(cluster, raw, gaps))):
         try:
             lines.extend(reading)
         except Forbidden as error:
-            gaps.append(f"{what} cannot be read: {error.message}")
+            gaps.append(f"{label} cannot be read: {error.message}")
     return Log(sorted(lines, key=lambda each: each.time.timestamp() if each.time else float("inf")), gaps)
 
 
@@ -76,7 +75,7 @@ def _of_pods(cluster: Cluster, raw: Raw | None, gaps: list[str]) -> Iterator[Lin
 
 def _lines(cluster: Cluster, path: str, pod: Raw, uid: str) -> Iterator[Line]:
     name, text = pod["metadata"]["name"], ""
-    with suppress(SourceGone, InvalidSpec):  # it has gone, or has not begun
+    with suppress(SourceGone, InvalidSpec):  # the Pod is gone, or has not started
         log = cluster.api.log(f"{path}/{name}", pod["spec"]["containers"][0]["name"], SEARCHED_LINES)
         text = log.decode(errors="replace")
     last = time_of(pod["metadata"].get("creationTimestamp"))
@@ -88,11 +87,11 @@ def _lines(cluster: Cluster, path: str, pod: Raw, uid: str) -> Iterator[Line]:
 
 
 def parsed(source: str, record: str) -> Line:
-    """Reads both formats of the operator's log. Anything else, such as the progress of a Job, is a message as it is."""
+    """Parse a JSON or text record of the operator. Anything else, such as a Job's progress, becomes the message."""
     with suppress(ValueError, TypeError, KeyError, RecursionError):
         fields = json.loads(record)
-        about = f"{fields['kind']} {fields['namespace']}/{fields['name']}: " if "kind" in fields else ""
-        return Line(time_of(fields["time"]), source, str(fields["level"]), redact(f"{about}{fields['message']}"))
-    if (words := record.split(maxsplit=2))[2:] and (moment := time_of(words[0])):
-        return Line(moment, source, words[1].lower(), redact(words[2]))
+        subject = f"{fields['kind']} {fields['namespace']}/{fields['name']}: " if "kind" in fields else ""
+        return Line(time_of(fields["time"]), source, str(fields["level"]), redact(f"{subject}{fields['message']}"))
+    if (parts := record.split(maxsplit=2))[2:] and (moment := time_of(parts[0])):
+        return Line(moment, source, parts[1].lower(), redact(parts[2]))
     return Line(None, source, "", redact(record))

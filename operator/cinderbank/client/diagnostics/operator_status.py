@@ -1,4 +1,4 @@
-"""Finds the operator that serves a namespace, and tells whether it runs. Most users may not look: Forbidden."""
+"""Finds the operator that serves a namespace, and checks that it runs. Most users lack permission and get Forbidden."""
 
 from __future__ import annotations
 
@@ -14,20 +14,20 @@ OURS = "app.kubernetes.io/name=cinderbank"
 
 
 def operators(cluster: Cluster) -> list[Raw]:
-    """Returns the Deployments of the operators that serve this namespace."""
+    """Return the Deployments of the operators that serve this namespace."""
     found = cluster.api.list_all("/apis/apps/v1/deployments", OURS)
     return [raw for raw in found if cluster.namespace in (setting(raw, "NAMESPACES") or [cluster.namespace])]
 
 
 def setting(deployment: Raw, name: str) -> list[str]:
-    """Returns the comma-separated values of CINDERBANK_<name>."""
+    """Return the comma-separated values of CINDERBANK_<name>."""
     containers = at(deployment, "spec.template.spec.containers")
     values = {each["name"]: each.get("value", "") for container in containers for each in container.get("env", ())}
     return [each.rstrip("/") for each in values.get(f"CINDERBANK_{name}", "").replace(",", " ").split()]
 
 
 def absence(cluster: Cluster) -> str | None:
-    """Returns why no Pod of the cluster serves this namespace, and what to do; None if one does."""
+    """Return why no Pod of the cluster serves this namespace, and what to do; None if one does."""
     found = operators(cluster)
     if not found:
         return f"No Deployment serves namespace {cluster.namespace}. Add it to the chart's value `namespaces`."
@@ -38,7 +38,7 @@ def absence(cluster: Cluster) -> str | None:
 
 
 def has_worked_lately(cluster: Cluster) -> bool:
-    """True if a bank was validated in time. An operator outside of the cluster leaves no other trace."""
+    """Return True if a bank was validated in time. An operator outside of the cluster leaves no other trace."""
     return any(
         datetime.now(UTC) - last < parse_duration(bank.spec.validation.interval, "interval") + UNSEEN_LIMIT
         for bank in map(BackupBank, cluster.all(BACKUP_BANK))

@@ -26,16 +26,16 @@ class Exposure:
     lock: Lock | None
     is_read_only: bool
     bucket: BucketLock | None
-    """None if the keys may not ask."""
+    """The bucket's Object Lock configuration, or None if the keys may not read it."""
     has_versions: bool
     may_delete_versions: bool
     may_end_locks: bool | None = None
-    """Those in Governance mode. None if it was not tried."""
+    """Whether the keys can shorten a lock in Governance mode. None if it was not tried."""
 
 
 def exposure_of(bank: StoredBank, store: S3Store, *, writes: bool = False) -> Exposure:
-    """`store` is that of the bank. Changes nothing in the bucket, unless it `writes` a probe. Raises what the store raises."""
-    store.get(layout.BANK, MAX_CONTROL_BYTES)  # its response tells of versions
+    """Test what the S3 keys of the bank's `store` may destroy. Read-only unless `writes`. Raises the store's errors."""
+    store.get(layout.BANK, MAX_CONTROL_BYTES)  # the response shows whether objects have versions
     bucket = None
     with suppress(Forbidden):
         bucket = store.bucket_lock()
@@ -47,8 +47,8 @@ def exposure_of(bank: StoredBank, store: S3Store, *, writes: bool = False) -> Ex
 
 
 def _may_end_locks(bank: StoredBank, store: S3Store) -> bool | None:
-    """Only a try shows it: MinIO lets all keys that may extend a lock shorten it, whatever their policy denies. Leaves a
-    version of a few bytes."""
+    """Try to shorten the lock of a probe object, which leaves a version of a few bytes. Only an attempt is reliable:
+    MinIO lets all keys that may extend a lock shorten it, whatever their policy denies."""
     key, now = layout.probe(bank.site, str(uuid.uuid4())), bank.now().replace(microsecond=0)
     shorter, longer = (Retention(LockMode.GOVERNANCE, now + timedelta(hours=each)) for each in (1, 2))
     with deleted_at_the_end(store, key):
@@ -58,7 +58,7 @@ def _may_end_locks(bank: StoredBank, store: S3Store) -> bool | None:
 
 
 def findings(found: Exposure, name: str) -> Iterator[Finding]:
-    """`name` stands for the bank."""
+    """Report whether the S3 keys can destroy backups. `name` is the bank's name in the messages."""
     keys, lock = f"The S3 credentials of {name}", found.lock
     if found.is_read_only:
         if found.may_delete_versions:
@@ -111,11 +111,11 @@ def findings(found: Exposure, name: str) -> Iterator[Finding]:
         )
 
 
-def _without_lock(found: Exposure, keys: str) -> Finding:
-    if not found.has_versions:
-        why = "the bucket is not versioned"
-    elif found.may_delete_versions:
-        why = "they may delete versions"
+def _without_lock(exposure: Exposure, keys: str) -> Finding:
+    if not exposure.has_versions:
+        reason = "the bucket is not versioned"
+    elif exposure.may_delete_versions:
+        reason = "they may delete versions"
     else:
         text = (
             f"{keys} cannot delete versions. They can destroy backups if they may change the bucket's versioning or"
@@ -123,5 +123,5 @@ def _without_lock(found: Exposure, keys: str) -> Finding:
         )
         return Finding("note", TOPIC, text)
     return Finding(
-        "note", TOPIC, f"{keys} can destroy every backup: {why}, and the bank has no `lock` (docs/locks.md)."
+        "note", TOPIC, f"{keys} can destroy every backup: {reason}, and the bank has no `lock` (docs/locks.md)."
     )

@@ -41,7 +41,6 @@ FREE_TEXT = frozenset(
 
 
 def without_secrets(value: Any, depth: int = 0) -> Any:
-    """Returns a Kubernetes object without the fields that may contain a secret."""
     if isinstance(value, list):
         return [without_secrets(each, depth) for each in value]
     if not isinstance(value, dict):
@@ -55,8 +54,7 @@ def without_secrets(value: Any, depth: int = 0) -> Any:
 
 
 def collect(cluster: Cluster) -> dict[str, str]:
-    """Returns the content of each file. missing.txt says what could not be read. Raises if the API server cannot be
-    reached at all."""
+    """Return the bundle's files by name; missing.txt lists failed reads. Raises if the API server is unreachable."""
     api, missing = cluster.api, []
     files = {"versions.txt": f"cinderbank {installed_version()}\nKubernetes {at(api.get('/version'), 'gitVersion')}\n"}
 

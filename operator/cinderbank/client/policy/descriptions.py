@@ -20,7 +20,7 @@ _DAYS = ("Sunday", "Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Satu
 
 
 def described(spec: VolumeBackupPolicySpec) -> dict[str, str]:
-    """Returns the lines that a plan shows of a policy, by their labels."""
+    """Return the lines that a plan shows of a policy, by their labels."""
     return {
         "Schedule": f"{schedule_in_words(spec.schedule)} ({spec.time_zone})",
         "Selects": selection_in_words(spec),
@@ -29,7 +29,7 @@ def described(spec: VolumeBackupPolicySpec) -> dict[str, str]:
 
 
 def schedule_in_words(cron: str) -> str:
-    """Quotes an expression that is invalid, or too unusual for a short sentence."""
+    """Describe a cron expression in English. Quote it if it is invalid, or too unusual for a short sentence."""
     try:
         minute, hour, day, month, weekday = _MACROS.get(cron.strip().lower(), cron).split()
         times, days = _times(_numbers(minute, 0, 59), _numbers(hour, 0, 23)), _days(day, month, weekday)
@@ -39,7 +39,7 @@ def schedule_in_words(cron: str) -> str:
 
 
 def _numbers(field: str, first: int, last: int, names: Sequence[str] = ()) -> list[int]:
-    """Expands one field of a cron expression. Raises ValueError."""
+    """Expand one field of a cron expression. Raises ValueError."""
     for number, name in enumerate(names, first):
         field = re.sub(rf"(?i)\b{name[:3]}\b", str(number), field)
     found = set[int]()
@@ -68,7 +68,7 @@ def _times(minutes: list[int], hours: list[int]) -> str:
 
 
 def _days(day: str, month: str, weekday: str) -> str:
-    """Empty for every day."""
+    """Describe the date fields of a cron expression, or return "" for every day. Raises ValueError."""
     months = "" if month == "*" else _listed([MONTHS[each - 1].title() for each in _numbers(month, 1, 12, MONTHS)])
     if day != "*":
         if weekday != "*":  # whether one or both must match depends on their spelling
@@ -98,8 +98,8 @@ def selection_in_words(spec: VolumeBackupPolicySpec) -> str:
 
 
 def _matches(pattern: VolumePattern) -> Iterator[str]:
-    if claims := pattern.persistent_volume_claims:
-        yield f"PVCs labeled {labels_text(claims.match_labels)}"
+    if pvcs := pattern.persistent_volume_claims:
+        yield f"PVCs labeled {labels_text(pvcs.match_labels)}"
     if names := pattern.volume_names:
         yield "all volumes" if "*" in names else f"volumes named {format_names(names)}"
     if ids := pattern.volume_ids:

@@ -1,4 +1,4 @@
-"""Builds a VolumeBackupPolicy from what a user has chosen, and tells when it runs and what it selects. Pure functions."""
+"""Builds a VolumeBackupPolicy from a user's choices, and computes its run times and its selection. Pure functions."""
 
 from __future__ import annotations
 
@@ -21,18 +21,18 @@ from cinderbank.policy.volume_selection import POLICY_LABEL, REPEAT_LABEL, RUN_L
 
 NIGHTLY = "0 2 * * *"
 RPO_MARGIN = timedelta(hours=2)
-"""For a backup to complete, and for the day on which the clocks go back."""
+"""Extra time for a backup to complete, and for the day on which the clocks go back."""
 
 
 def selector_of(volumes: Sequence[str], *, are_patterns: bool = True) -> Raw:
-    """Returns the selector for names and ids of volumes. A name also selects a restored volume that takes it over."""
+    """Return the selector for names and ids of volumes. A name also selects a restored volume that takes it over."""
     ids = [each.lower() for each in volumes if is_uuid(each.lower())]
     names = [each if are_patterns else escape(each) for each in volumes if not is_uuid(each.lower())]
     return {field: found for field, found in (("volumeIDs", ids), ("volumeNames", names)) if found}
 
 
 def labels_in(given: str) -> dict[str, str]:
-    """Reads LABEL=VALUE,... Raises InvalidSpec."""
+    """Parse comma-separated LABEL=VALUE pairs. Raises InvalidSpec."""
     found = [re.fullmatch(r"\s*([\w./-]+)==?([\w.-]*)\s*", each) for each in given.split(",")]
     if not all(found):
         raise InvalidSpec(
@@ -44,7 +44,7 @@ def labels_in(given: str) -> dict[str, str]:
 def policy_spec(
     selector: Raw, schedule: str, time_zone: str, retention: Mapping[str, object], bank: str, credentials: Raw
 ) -> Raw:
-    """`retention` has fields of spec.retention, such as keepDaily. Without any, all backups are kept."""
+    """Build a policy's spec. `retention` has fields such as keepDaily; without any, all backups are kept."""
     template = {"spec": {"bankRef": {"name": bank}, "cloudCredentialsRef": dict(credentials)}}
     spec = {"schedule": schedule, "timeZone": time_zone, "selector": selector, "template": template}
     return spec | ({"retention": dict(retention)} if retention else {})
@@ -55,31 +55,30 @@ def policy_body(name: str, spec: Raw) -> Raw:
 
 
 def next_runs(spec: Raw, now: datetime, count: int = 3) -> list[datetime]:
-    """Returns the next scheduled times, in the policy's time zone and without jitter. Raises InvalidSpec for a spec that
+    """Return the next scheduled times, in the policy's time zone and without jitter. Raises InvalidSpec for a spec that
     the API server would accept, but with which the policy would not be Ready."""
-    read = VolumeBackupPolicySpec.read(spec, "spec")
-    read.retention.to_domain()
-    if read.rpo:
-        parse_duration(read.rpo, "spec.rpo")
-    timetable = read.to_rules("").timetable
+    parsed = VolumeBackupPolicySpec.read(spec, "spec")
+    parsed.retention.to_domain()
+    if parsed.rpo:
+        parse_duration(parsed.rpo, "spec.rpo")
+    timetable = parsed.to_rules("").timetable
     return [each.astimezone(timetable.zone) for each in islice(timetable.times_after(now), count)]
 
 
 def usual_rpo(spec: Raw) -> str | None:
-    """A little more than the longest time between two runs. None if the runs are too far apart for any."""
+    """Return the longest time between two runs plus `RPO_MARGIN`, or None if that exceeds 30 days."""
     runs = next_runs(spec | {"timeZone": "Etc/UTC"}, datetime.now(UTC), 200)
     longest = max(later - earlier for earlier, later in pairwise(runs)) + RPO_MARGIN
     return duration_text(longest, "h m") if longest <= timedelta(days=30) else None
 
 
 def pattern_of(asked: VolumePattern | None) -> Pattern:
-    """Without claims and servers, whose volumes only the operator looks up."""
+    """Convert a spec's pattern to a `Pattern`, without PVCs and servers, whose volumes only the operator looks up."""
     return Pattern(frozenset(asked.volume_ids), asked.volume_names, asked.metadata) if asked else Pattern()
 
 
 def selecting(policies: Iterable[Raw], backups: Iterable[Raw], volumes: Sequence[VolumeFacts]) -> dict[str, list[str]]:
-    """Returns the names of the policies that select each volume. For claims and servers it relies on the status of the
-    policy and on its last run."""
+    """Return the names of the policies that select each volume. PVCs and servers come from the status and last run."""
     runs: dict[str, dict[str, set[str]]] = defaultdict(lambda: defaultdict(set))
     for labels in (VolumeBackup(raw).metadata.labels for raw in backups):
         if {POLICY_LABEL, RUN_LABEL, VOLUME_LABEL} <= labels.keys() and REPEAT_LABEL not in labels:
@@ -87,11 +86,11 @@ def selecting(policies: Iterable[Raw], backups: Iterable[Raw], volumes: Sequence
     found: dict[str, list[str]] = defaultdict(list)
     for policy in map(VolumeBackupPolicy, policies):
         name, selector = policy.metadata.name, policy.spec.selector
-        known = {each.volume_id for each in policy.status.volumes}
+        selected = {each.volume_id for each in policy.status.volumes}
         if runs[name] and (not selector or selector.persistent_volume_claims or selector.servers):
-            known |= runs[name][max(runs[name])] - {each.volume_id for each in policy.status.lost_volumes or ()}
+            selected |= runs[name][max(runs[name])] - {each.volume_id for each in policy.status.lost_volumes or ()}
         include, exclude = pattern_of(selector), pattern_of(selector and selector.exclude)
         for each in volumes:
-            if (each.id in known or include.matches(each)) and not exclude.matches(each):
+            if (each.id in selected or include.matches(each)) and not exclude.matches(each):
                 found[each.id].append(name)
     return found

@@ -14,10 +14,10 @@ from cinderbank.kube.paths import claim_path
 
 
 def labels_of_stateful_set(cluster: Cluster, name: str) -> dict[str, str]:
-    """Raises Forbidden, SourceGone, and what `exact_labels` raises."""
+    """Return labels that select exactly the PVCs of a StatefulSet. Raises Forbidden, SourceGone, InvalidSpec."""
     path = f"/apis/apps/v1/namespaces/{quote(cluster.namespace, safe='')}/statefulsets/{quote(name, safe='')}"
     try:
-        found, claims = cluster.api.get(path), list(cluster.api.list_all(claim_path(cluster.namespace)))
+        found, pvcs = cluster.api.get(path), list(cluster.api.list_all(claim_path(cluster.namespace)))
     except Forbidden as error:
         raise Forbidden(
             "--statefulset needs permission to get StatefulSets and list PVCs, which the ClusterRole `view` has; or"
@@ -25,22 +25,22 @@ def labels_of_stateful_set(cluster: Cluster, name: str) -> dict[str, str]:
         ) from error
     if found is None:
         raise SourceGone(f"namespace {cluster.namespace} has no StatefulSet {name!r}; `kubectl get sts` lists them")
-    labels = {at(each, "metadata.name"): at(each, "metadata.labels") or {} for each in claims}
+    labels = {at(each, "metadata.name"): at(each, "metadata.labels") or {} for each in pvcs}
     return exact_labels(found, labels, cluster.namespace)
 
 
-def exact_labels(stateful_set: Raw, claims: Mapping[str, Mapping[str, str]], namespace: str) -> dict[str, str]:
-    """`claims` has the labels of each PVC of the namespace. Raises InvalidSpec unless some labels select all PVCs of the
-    StatefulSet and no other."""
+def exact_labels(stateful_set: Raw, pvcs: Mapping[str, Mapping[str, str]], namespace: str) -> dict[str, str]:
+    """Return labels that select all PVCs of the StatefulSet and no other, or raise InvalidSpec. `pvcs` has the labels
+    of each PVC of the namespace."""
     name, templates = at(stateful_set, "metadata.name"), at(stateful_set, "spec.volumeClaimTemplates")
     if not templates:
         raise InvalidSpec(
             f"StatefulSet {name} has no volumeClaimTemplates; select its PVCs with --selector LABEL=VALUE"
         )
-    own = claims.keys() & claims_of_stateful_set(stateful_set, claims).names
+    own = pvcs.keys() & claims_of_stateful_set(stateful_set, pvcs).names
 
     def matching(labels: Mapping[str, str]) -> set[str]:
-        return {claim for claim, has in claims.items() if labels.items() <= has.items()}
+        return {pvc for pvc, has in pvcs.items() if labels.items() <= has.items()}
 
     # The controller gives a new PVC the labels of its template and the matchLabels of the selector. Those of a template
     # are the second choice, because they often contain a version.

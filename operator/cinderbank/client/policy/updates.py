@@ -27,14 +27,14 @@ _MANAGERS = {
 
 
 def manager_of(policy: Raw) -> str:
-    """Names the tool that applies this policy, as far as its labels and annotations tell. Empty if there is none."""
+    """Return the tool that applies this policy according to its labels and annotations, or ""."""
     metadata = VolumeBackupPolicy(policy).metadata
     marks = {**metadata.labels, **metadata.annotations}
     return next((f"{it} {marks[key].partition(':')[0]}".strip() for key, it in _MANAGERS.items() if marks.get(key)), "")
 
 
 def with_schedule(spec: Raw, cron: str) -> Raw:
-    """The RPO follows the new schedule, unless the user has chosen it."""
+    """Return the spec with a new schedule. The RPO follows the schedule, unless the user has chosen it."""
     changed = spec | {"schedule": cron}
     with suppress(InvalidSpec):  # the old schedule may be wrong; a wrong new one is reported later
         if spec.get("rpo") == usual_rpo(spec):
@@ -59,13 +59,12 @@ def change_warnings(policy: Raw, spec: Raw) -> Iterator[str]:
 
 
 def change_policy(cluster: Cluster, policy: Raw, spec: Raw) -> Raw:
-    """Gives this very policy the new spec, and returns it. Idempotent. Raises Conflict if its spec is no longer that of
-    `policy`, and SourceGone."""
+    """Replace a policy's spec. Idempotent. Raises Conflict if it changed since `policy` was read, and SourceGone."""
     return change_spec(cluster, policy, spec, VolumeBackupPolicySpec)
 
 
 def change_spec(cluster: Cluster, raw: Raw, spec: Raw, model: type[ApiModel]) -> Raw:
-    """As `change_policy`, for an object whose spec has this model."""
+    """Replace an object's spec. Idempotent. Raises Conflict if it changed since `raw` was read, and SourceGone."""
     for _ in range(ATTEMPTS):
         present = cluster.again(raw)
         if present["spec"] != raw["spec"]:
@@ -81,7 +80,7 @@ def change_spec(cluster: Cluster, raw: Raw, spec: Raw, model: type[ApiModel]) ->
 
 
 def _patch(before: Raw, after: Raw) -> Raw:
-    """Returns the JSON Merge Patch between two objects."""
+    """Return the JSON Merge Patch between two objects."""
     return {
         field: _patch(old, new) if isinstance(old, dict) and isinstance(new, dict) else new
         for field in before | after

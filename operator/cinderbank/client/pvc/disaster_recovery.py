@@ -1,5 +1,4 @@
-"""Decides which claims of a bank get a reserved volume in a rebuilt cluster, and what the plan points out. Pure
-functions."""
+"""Decides which PVCs of a bank get a reserved volume in a rebuilt cluster, and with which warnings. Pure functions."""
 
 from __future__ import annotations
 
@@ -23,41 +22,42 @@ from cinderbank.runs.pvc.interface import is_object_name
 
 @dataclass(frozen=True, slots=True)
 class Contents:
-    """What a bank has."""
+    """The PVCs that have backups in a bank, and the volumes that cannot be assigned to a PVC."""
 
     claims: Mapping[str, Mapping[str, Sequence[str]]]
-    """By namespace here and name: the namespaces that had this claim. More than one is a conflict."""
+    """The source namespaces of each PVC, by target namespace and PVC name. More than one is a conflict."""
     without_claim: Sequence[Point]
-    """The newest backup of each volume that never had a claim."""
+    """The newest backup of each volume that never had a PVC."""
     unreadable: Sequence[Point]
-    """A backup of each volume of which none can be read. It may have had any claim."""
+    """A backup of each volume of which none can be read. It may have had any PVC."""
 
 
 def contents_of(points: Sequence[Point], namespaces: Mapping[str, str]) -> Contents:
-    """`namespaces` maps old names to new ones. A mapped claim takes the place of one that had the new name all along."""
-    had: dict[tuple[str, str], set[str]] = defaultdict(set)
-    volumes, without_claim = by_volume(points), []
+    """Find the PVCs of these backups. `namespaces` maps old names to new ones, and a mapped PVC takes the place of one
+    that had the new name all along."""
+    sources_of: dict[tuple[str, str], set[str]] = defaultdict(set)
+    volumes, without_pvc = by_volume(points), []
     for own in volumes.values():
-        claims = {it for each in own if (it := each.last_claim) and all(map(is_object_name, it))}
-        for namespace, name in claims:
-            had[namespaces.get(namespace, namespace), name].add(namespace)
-        if not claims:
-            without_claim.append(own[0])
+        pvcs = {it for each in own if (it := each.last_claim) and all(map(is_object_name, it))}
+        for namespace, name in pvcs:
+            sources_of[namespaces.get(namespace, namespace), name].add(namespace)
+        if not pvcs:
+            without_pvc.append(own[0])
     found: dict[str, dict[str, Sequence[str]]] = defaultdict(dict)
-    for (namespace, name), sources in sorted(had.items()):
+    for (namespace, name), sources in sorted(sources_of.items()):
         found[namespace][name] = sorted(sources & namespaces.keys() or sources)
     unreadable = {each.volume: each for each in points if each.volume not in volumes}
-    return Contents(dict(found), without_claim, [*unreadable.values()])
+    return Contents(dict(found), without_pvc, [*unreadable.values()])
 
 
 def only_left(points: Iterable[Point]) -> set[tuple[str, str]]:
-    """The claims of which the points only show that a volume has left them."""
+    """Return the PVCs that appear only as the former PVC of a volume: no backup shows them bound."""
     readable = [each for each in points if not each.unreadable]
     return {each.last_claim for each in readable if each.last_claim} - {each.claim for each in readable}
 
 
 def given_up(points: Sequence[Point]) -> set[tuple[str, str]]:
-    """The claims that have missed the last two nightly runs of each site that had them."""
+    """Return the PVCs that have missed the last two daily runs of each site that had them."""
     readable = [each for each in points if not each.unreadable]
     last_at = last_backups(readable, None)
     recent = {each.last_claim for each in readable if last_at[each.key.site] - each.at <= ORIGINAL_ENDED}
@@ -65,15 +65,15 @@ def given_up(points: Sequence[Point]) -> set[tuple[str, str]]:
 
 
 def maker_of(history: History, claim: str, volume: str) -> ClaimRestore | None:
-    """The restore that has created this PersistentVolume for the claim."""
+    """Return the restore that created the PersistentVolume `volume` for the PVC, if any."""
     found = (it for it in reversed(history.into(claim)) if history.new_volume(it) == volume and not it.undoes)
     return next(found, None)
 
 
 def is_restored(history: History, claim: str, volume: str) -> bool:
-    """True if this PersistentVolume of the claim has data from a backup, or is about to."""
-    maker = maker_of(history, claim, volume)
-    return not maker.view.status.is_empty if maker else volume.startswith(persistent_volume_name(""))
+    """Return True if this PersistentVolume of the PVC has data from a backup, or is about to."""
+    restore = maker_of(history, claim, volume)
+    return not restore.view.status.is_empty if restore else volume.startswith(persistent_volume_name(""))
 
 
 def other_volume(volume: str, replace_command: str, waiting: ClaimRestore | None) -> Problem:
@@ -88,19 +88,18 @@ def other_volume(volume: str, replace_command: str, waiting: ClaimRestore | None
 
 
 def reserving(spec: Raw, claim: str) -> Raw:
-    """Returns the spec with the mode Reserve."""
     target = {"persistentVolumeClaim": {"name": claim, "mode": ClaimMode.RESERVE.value}}
     return merged(inheriting(spec), {"target": target})
 
 
 def reservation(history: History, planned: Planned) -> Raw:
-    """The VolumeRestore to create. Two commands that see the same restores give it the same name."""
-    claim = planned.row["claim"]
-    return named(claim, [each.view.metadata.uid for each in history.into(claim)], planned.body["spec"])
+    """Return the VolumeRestore that reserves a volume. Commands that see the same restores give it the same name."""
+    pvc = planned.row["claim"]
+    return named(pvc, [each.view.metadata.uid for each in history.into(pvc)], planned.body["spec"])
 
 
 def with_source_warnings(plans: Sequence[Planned], last_at: Mapping[str, datetime]) -> list[Planned]:
-    """Warns of old backups and of several sites. `last_at` has the time of the last backup of each site."""
+    """Add warnings about old backups and mixed sites to the plans. `last_at` has each site's last backup time."""
     possible = [each for each in plans if not each.problem]
     newest = max((each.resolved.snapshot_at for each in possible), default=None)
     warnings: dict[str, list[Warned]] = defaultdict(list)
@@ -121,6 +120,5 @@ def with_source_warnings(plans: Sequence[Planned], last_at: Mapping[str, datetim
 
 
 def last_backups(points: Iterable[Point], as_of: datetime | None) -> dict[str, datetime]:
-    """Returns the time of the last backup of each site."""
     found = (each for each in points if not each.unreadable and (as_of is None or each.at <= as_of))
     return {each.key.site: each.at for each in sorted(found, key=lambda each: each.at)}

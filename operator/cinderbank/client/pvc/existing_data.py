@@ -51,13 +51,13 @@ class ExistingData:
 
 
 def read_existing(
-    cluster: Cluster, history: History, claim: str, volume: str, catalog: Sequence[Point]
+    cluster: Cluster, history: History, pvc: str, volume: str, catalog: Sequence[Point]
 ) -> ExistingData | None:
-    """Returns None if the PVC has neither a volume nor a running restore."""
-    found = ExistingData(volume, history.at_work(claim), catalog=catalog)
-    if volume and not disaster_recovery.is_restored(history, claim, volume):
+    """Return the data that a PVC has or will get, or None if it has neither a volume nor a running restore."""
+    found = ExistingData(volume, history.at_work(pvc), catalog=catalog)
+    if volume and not disaster_recovery.is_restored(history, pvc, volume):
         return replace(found, is_restored=False)
-    if restore := found.running or (disaster_recovery.maker_of(history, claim, volume) if volume else None):
+    if restore := found.running or (disaster_recovery.maker_of(history, pvc, volume) if volume else None):
         status, named = restore.view.status, or_empty(restore.view.spec.source.bank, BankSource)
         if it := status.resolved:
             found = replace(found, site=it.site, backup_id=it.backup_id, snapshot_at=it.snapshot_at)
@@ -66,19 +66,19 @@ def read_existing(
         return replace(found, volume_id=status.created_volume_id or "", restored_at=restore.age[0])
     if not volume:
         return None
-    created_at = AnyKind(cluster.api.get(claim_path(cluster.namespace, claim))).metadata.creation_timestamp or EPOCH
+    created_at = AnyKind(cluster.api.get(claim_path(cluster.namespace, pvc))).metadata.creation_timestamp or EPOCH
     found = replace(found, snapshot_at=created_at, restored_at=created_at)
     with suppress(Forbidden):
         raw = cluster.api.get(persistent_volume_path(volume)) or {}
         found = replace(found, volume_id=at(raw, "spec.csi.volumeHandle") or "")
-        words = AnyKind(raw).metadata.annotations.get(lineage.RESTORED_BACKUP, "").split()
-        if len(words) == 3 and (snapshot_at := time_of(words[2])):
-            return replace(found, site=words[0], backup_id=words[1], snapshot_at=snapshot_at)
+        parts = AnyKind(raw).metadata.annotations.get(lineage.RESTORED_BACKUP, "").split()
+        if len(parts) == 3 and (snapshot_at := time_of(parts[2])):
+            return replace(found, site=parts[0], backup_id=parts[1], snapshot_at=snapshot_at)
     return found
 
 
 def needs_dry_run(data: ExistingData, request: RestoreRequest) -> bool:
-    """False if the PVC's backups in the catalog settle the matter, because none of them is part of a run."""
+    """Return False if the catalog is enough to check the data. That needs usable backups that are part of no run."""
     catalog = data.catalog
     if not catalog or any(each.problem or lineage.run_of(each.tags, each.backup_name) for each in catalog):
         return True
@@ -89,7 +89,7 @@ def needs_dry_run(data: ExistingData, request: RestoreRequest) -> bool:
 def conflict_of(
     data: ExistingData, request: RestoreRequest, plan: Planned | None, chosen: RunBackup | None
 ) -> Problem | None:
-    """Returns why the data is not what `plan` and `chosen` would give a new PVC. The caller adds the commands."""
+    """Return why the data is not what `plan` and `chosen` would give a new PVC. The caller adds the commands."""
     history = plan.history if plan else []
     if not data.is_restored:
         return disaster_recovery.other_volume(data.volume, "", data.running)
@@ -98,25 +98,25 @@ def conflict_of(
         return None  # the backup is of the PVC's own volume
     if history and data.running and not data.backup_id:  # its selector will find the newest backup
         data = replace(data, backup_id=history[0].backup_id, snapshot_at=history[0].snapshot_at)
-    has, why = _describe(data), excluded_by(data, request)
-    if plan and not why and _is_kept_by_as_of(data, request, plan):
+    summary, reason = _describe(data), excluded_by(data, request)
+    if plan and not reason and _is_kept_by_as_of(data, request, plan):
         return None
     if plan and plan.refusal:
         written = ", and may have been written since" if data.volume else "; cancel its restore to choose another"
-        return replace(plan.refusal, message=f"{plan.refusal.message}. Note that {has}{written}")
-    if plan and not why:
+        return replace(plan.refusal, message=f"{plan.refusal.message}. Note that {summary}{written}")
+    if plan and not reason:
         if chosen:
-            why = _why_not_chosen(data, request, history, chosen)
+            reason = _why_not_chosen(data, request, history, chosen)
         elif plan.problem and plan.problem.reason in _NO_BACKUP and (request.as_of or not request.tag):
-            why = _why_left_over(data, request)
+            reason = _why_left_over(data, request)
         else:
             return plan.problem
-    return explained(OTHER_BACKUP, f"{has}, {why}") if why else None
+    return explained(OTHER_BACKUP, f"{summary}, {reason}") if reason else None
 
 
 def _is_kept_by_as_of(data: ExistingData, request: RestoreRequest, plan: Planned) -> bool:
-    """True if the data's backup has left the bank, and --as-of rules out all newer ones. The older ones then do not
-    matter, even if they are incomplete or ambiguous."""
+    """Return True if the data's backup has left the bank, and --as-of rules out all newer ones. The older ones then do
+    not matter, even if they are incomplete or ambiguous."""
     if not request.as_of or not (plan.history or (plan.problem and plan.problem.reason == "SelectorAmbiguous")):
         return False
     times = [each.snapshot_at for each in plan.history] or [it.at for it in data.catalog if it.at <= request.as_of]
@@ -132,23 +132,23 @@ def _describe(data: ExistingData) -> str:
 def _why_not_chosen(
     data: ExistingData, request: RestoreRequest, history: Sequence[RunBackup], chosen: RunBackup
 ) -> str:
-    """--as-of also keeps data whose backup has left the bank."""
+    """Return how the data differs from the chosen backup, or "". --as-of also accepts data whose backup is gone."""
     is_gone = data.snapshot_at > chosen.snapshot_at and all(each.backup_id != data.backup_id for each in history)
     if data.backup_id == chosen.backup_id or (is_gone and request.as_of and request.as_of >= data.snapshot_at):
         return ""
-    why = f"but this command would now choose the snapshot of {format_time(chosen.snapshot_at)}"
-    return f"{why}. This volume may be the only copy of the newer data" if is_gone and data.backup_id else why
+    reason = f"but this command would now choose the snapshot of {format_time(chosen.snapshot_at)}"
+    return f"{reason}. This volume may be the only copy of the newer data" if is_gone and data.backup_id else reason
 
 
 def _why_left_over(data: ExistingData, request: RestoreRequest) -> str:
-    """Even if nothing can be restored, a later backup of the source shows that the data is not from this failover."""
+    """Describe a source backup later than the restore, or return "". It shows the data is not from this failover."""
     times = (each.at for each in data.catalog if each.key.volume_id != data.volume_id)
     later = [each for each in times if data.restored_at < each <= (request.as_of or each)]
     return f"but the catalog lists a snapshot of {format_time(max(later))}" if later else ""
 
 
 def excluded_by(data: ExistingData, request: RestoreRequest) -> str:
-    """Says which option rules the data out, whatever the bank has."""
+    """Return a phrase on the option (--as-of or --site) that rules the data out whatever the bank has, or ""."""
     if data.site and request.as_of and data.snapshot_at > request.as_of:
         return "which is later than --as-of"
     if data.site and request.site not in (None, data.site):
@@ -157,7 +157,7 @@ def excluded_by(data: ExistingData, request: RestoreRequest) -> str:
 
 
 def has_mixed_runs(existing: Mapping[str, ExistingData], plans: Mapping[str, Planned], choice: RunChoice) -> bool:
-    """True if only --mixed-runs would choose the existing data."""
+    """Return True if only --mixed-runs would choose the existing data."""
     own = {name: it for name, plan in plans.items() for it in plan.history if it.backup_id == existing[name].backup_id}
     is_split = any(len({own[name].run_key for name in group if name in own}) > 1 for group in choice.groups)
     chosen = choice.backups
@@ -167,20 +167,20 @@ def has_mixed_runs(existing: Mapping[str, ExistingData], plans: Mapping[str, Pla
 def options_to_keep(
     data: ExistingData, request: RestoreRequest, chosen: RunBackup | None, times: Iterable[datetime]
 ) -> str:
-    """Returns the options with which the command accepts this data. `times` are those of all existing data."""
+    """Return the options with which the command accepts this data. `times` are those of all existing data."""
     newer_at = chosen.snapshot_at if chosen and chosen.snapshot_at > data.snapshot_at else None
     site = f"--site={data.site} " if data.site and request.site not in (None, data.site) else ""
     return site + as_of_option(max(each for each in times if newer_at is None or each < newer_at))
 
 
 def remedy(data: ExistingData, keep: str, cancel: str, rollback: str) -> str:
-    left = "If it is left from a rehearsal or an earlier failover"
+    stale = "If it is left from a rehearsal or an earlier failover"
     if not data.volume:
         return (
-            f"If the volume has the right data, {keep}. {left}, discard it with {cancel}, and run this command again."
+            f"If the volume has the right data, {keep}. {stale}, discard it with {cancel}, and run this command again."
         )
     return (
-        f"The PVC may have been written since it was restored. If it has your current data, {keep}. {left}, {rollback}"
+        f"The PVC may have been written since it was restored. If it has your current data, {keep}. {stale}, {rollback}"
         " replaces the volume and retains the current one."
     )
 
@@ -188,7 +188,7 @@ def remedy(data: ExistingData, keep: str, cancel: str, rollback: str) -> str:
 def rollback_commands(
     plans: Mapping[str, Planned], chosen: Mapping[str, RunBackup], command: Callable[[Sequence[str], str], str]
 ) -> Iterator[tuple[str, str]]:
-    """Yields each label with the rollback that gives it its chosen backup. The PVCs of one run share a command."""
+    """Yield each label with the rollback that gives it its chosen backup. The PVCs of one run share a command."""
     runs: dict[object, list[str]] = defaultdict(list)
     for label in plans.keys() & chosen.keys():
         runs[plans[label].resolved.bank_name, chosen[label].run_key].append(label)
@@ -196,5 +196,5 @@ def rollback_commands(
         is_newest = all(plans[each].resolved.backup_id == chosen[each].backup_id for each in labels)
         option = "" if is_newest else as_of_option(last_snapshot_at(chosen[each] for each in labels))
         for first in range(0, len(labels), MOST_MEMBERS):
-            some = labels[first : first + MOST_MEMBERS]
-            yield from dict.fromkeys(some, command(some, option)).items()
+            batch = labels[first : first + MOST_MEMBERS]
+            yield from dict.fromkeys(batch, command(batch, option)).items()

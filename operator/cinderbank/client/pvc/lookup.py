@@ -1,4 +1,4 @@
-"""Finds the claims that a user means, and the Pods that use them, with the user's rights."""
+"""Finds the PVCs that a user means, and the Pods that use them, with the user's permissions."""
 
 from __future__ import annotations
 
@@ -20,13 +20,13 @@ from cinderbank.runs.pvc.creator import creator_tags, owner_in
 class Selected(NamedTuple):
     names: list[str]
     idle: frozenset[str] = frozenset()
-    """Those of replicas that are scaled down, while others run."""
+    """The PVCs of replicas that are scaled down, while others run."""
     least_gib: tuple[tuple[str, int], ...] = ()
-    """What each claim requests when its StatefulSet creates it again."""
+    """What each PVC requests when its StatefulSet creates it again."""
 
 
 class User(NamedTuple):
-    """A Pod that a swap deletes."""
+    """A Pod that uses a PVC, and that a rollback therefore deletes."""
 
     name: str
     returns: bool
@@ -34,21 +34,21 @@ class User(NamedTuple):
 
 
 def volumes_of_claims(cluster: Cluster, selector: str = "") -> dict[str, str]:
-    """Returns the PersistentVolume of each claim of the namespace; empty for one that has none. Raises Forbidden."""
+    """Return the PersistentVolume of each PVC of the namespace; empty for one that has none. Raises Forbidden."""
     with _right(cluster, "list persistentvolumeclaims"):
-        claims = cluster.api.list_all(claim_path(cluster.namespace), selector)
-        return {at(each, "metadata.name"): at(each, "spec.volumeName") or "" for each in claims}
+        pvcs = cluster.api.list_all(claim_path(cluster.namespace), selector)
+        return {at(each, "metadata.name"): at(each, "spec.volumeName") or "" for each in pvcs}
 
 
 def owners_of_claims(cluster: Cluster) -> dict[str, str]:
-    """Returns the owner of each claim of the namespace; empty for one that has none. Raises Forbidden."""
+    """Return the owner of each PVC of the namespace; empty for one that has none. Raises Forbidden."""
     with _right(cluster, "list persistentvolumeclaims"):
-        claims = cluster.api.list_all(claim_path(cluster.namespace))
-        return {at(each, "metadata.name"): owner_in(creator_tags(each["metadata"])) for each in claims}
+        pvcs = cluster.api.list_all(claim_path(cluster.namespace))
+        return {at(each, "metadata.name"): owner_in(creator_tags(each["metadata"])) for each in pvcs}
 
 
 def by_labels(cluster: Cluster, selector: str) -> Selected:
-    """Raises Forbidden, and SourceGone if there is none."""
+    """Return the PVCs that match a label selector. Raises Forbidden, and SourceGone if there is none."""
     if not (names := sorted(volumes_of_claims(cluster, selector))):
         raise SourceGone(
             f"no PVC of namespace {cluster.namespace} has the labels {selector!r}; `kubectl get pvc --show-labels`"
@@ -58,7 +58,7 @@ def by_labels(cluster: Cluster, selector: str) -> Selected:
 
 
 def by_stateful_set(cluster: Cluster, name: str, existing: Iterable[str]) -> Selected:
-    """Raises Forbidden, and SourceGone if it does not exist or has no claims."""
+    """Return the PVCs of a StatefulSet. Raises Forbidden, and SourceGone if it does not exist or has no PVCs."""
     namespace = quote(cluster.namespace, safe="")
     with _right(cluster, "get statefulsets"):
         found = cluster.api.get(f"/apis/apps/v1/namespaces/{namespace}/statefulsets/{quote(name, safe='')}")
@@ -74,7 +74,7 @@ def by_stateful_set(cluster: Cluster, name: str, existing: Iterable[str]) -> Sel
 
 
 def claims_of_stateful_set(found: Raw, existing: Iterable[str]) -> Selected:
-    """The claims of its replicas, even if they do not exist, and those that are left of other ordinals. By ordinal."""
+    """Return, by ordinal, the PVCs of a StatefulSet's replicas, even absent ones, and those left by other ordinals."""
     first, replicas = at(found, "spec.ordinals.start") or 0, at(found, "spec.replicas")
     running = range(first, first + (1 if replicas is None else replicas))
     templates = at(found, "spec.volumeClaimTemplates") or ()
@@ -85,25 +85,25 @@ def claims_of_stateful_set(found: Raw, existing: Iterable[str]) -> Selected:
         if prefix in prefixes and re.fullmatch("0|[1-9][0-9]*", ordinal):
             ordinals[name] = int(ordinal)
     idle = frozenset(name for name, each in ordinals.items() if running and each not in running)
-    asked = (quantity_bytes(str(at(each, "spec.resources.requests.storage") or 0)) for each in templates)
-    sizes = dict(zip(prefixes, map(size_gib, asked), strict=True))
+    requested = (quantity_bytes(str(at(each, "spec.resources.requests.storage") or 0)) for each in templates)
+    sizes = dict(zip(prefixes, map(size_gib, requested), strict=True))
     names = sorted(ordinals, key=lambda name: (ordinals[name], name))
     return Selected(names, idle, tuple((name, sizes[name.rpartition("-")[0]]) for name in names))
 
 
 def require_room(selected: Selected, planned_gib: Mapping[str, int]) -> None:
-    """Raises InvalidSpec if a template asks for more than the new volume has: its claim would get an empty volume."""
-    for name, least in selected.least_gib:
-        if planned_gib.get(name, least) < least:
+    """Raise InvalidSpec if a template requests more than the new volume has: its PVC would get an empty volume."""
+    for name, min_gib in selected.least_gib:
+        if planned_gib.get(name, min_gib) < min_gib:
             raise InvalidSpec(
-                f"the StatefulSet creates the PVC {name} with {least} GiB, but the restored volume would have"
-                f" {planned_gib[name]}. Add --size-gib {least}, or expand the PVC first",
+                f"the StatefulSet creates the PVC {name} with {min_gib} GiB, but the restored volume would have"
+                f" {planned_gib[name]}. Add --size-gib {min_gib}, or expand the PVC first",
                 reason="ClaimIncompatible",
             )
 
 
 def users_of(cluster: Cluster, claims: Collection[str]) -> list[User]:
-    """Returns the scheduled Pods that use one of these claims. Raises Forbidden."""
+    """Return the scheduled Pods that use one of these PVCs. Raises Forbidden."""
     with _right(cluster, "list pods"):
         found = [
             User(at(pod, "metadata.name"), bool(at(pod, "metadata.ownerReferences")))
@@ -114,15 +114,15 @@ def users_of(cluster: Cluster, claims: Collection[str]) -> list[User]:
     return sorted(found)
 
 
-def pod_problems(cluster: Cluster, claims: Collection[str], needing_pods: Iterable[str]) -> dict[str, str]:
-    """Returns why each Pod of these PVCs is not ready; empty for one that is. A PVC of `needing_pods` that no Pod
+def pod_problems(cluster: Cluster, pvcs: Collection[str], needing_pods: Iterable[str]) -> dict[str, str]:
+    """Return why each Pod of these PVCs is not ready; empty for one that is. A PVC of `needing_pods` that no Pod
     uses has an entry of its own. Raises Forbidden."""
     found, unused = {}, set(needing_pods)
     with _right(cluster, "list pods"):
         for pod in cluster.api.list_all(f"{namespace_path(cluster.namespace)}/pods"):
             used = {at(each, "persistentVolumeClaim.claimName") for each in at(pod, "spec.volumes") or ()}
             is_leaving = at(pod, "metadata.deletionTimestamp") or at(pod, "status.phase") == "Failed"
-            if not used.isdisjoint(claims) and not is_leaving:
+            if not used.isdisjoint(pvcs) and not is_leaving:
                 found[f"pod/{at(pod, 'metadata.name')}"] = _why_not_ready(pod)
                 unused -= used
     return found | {f"pvc/{name}": "no Pod uses it" for name in sorted(unused)}
@@ -142,11 +142,11 @@ def _why_not_ready(pod: Raw) -> str:
 
 
 @contextmanager
-def _right(cluster: Cluster, right: str) -> Iterator[None]:
+def _right(cluster: Cluster, action: str) -> Iterator[None]:
     try:
         yield
     except Forbidden as error:
         raise Forbidden(
-            f"you need permission to {right} in namespace {cluster.namespace}. The ClusterRole `view` has it;"
+            f"you need permission to {action} in namespace {cluster.namespace}. The ClusterRole `view` has it;"
             f" cinderbank's own roles do not ({error.message})"
         ) from error

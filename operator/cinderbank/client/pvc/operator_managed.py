@@ -1,5 +1,4 @@
-"""Decides for which PVCs of a lost cluster a reserved volume is not enough, and what the user must know before the
-sync. Pure functions."""
+"""Decides which PVCs need more than a reserved volume, and what to report before the GitOps sync. Pure functions."""
 
 from __future__ import annotations
 
@@ -23,12 +22,12 @@ from cinderbank.runs.pvc.metadata import ClaimMetadata
 
 
 def creator_in(restore: ClaimRestore) -> Creator | None:
-    """None until the restore has found its backup. An earlier operator reports only labels and annotations."""
-    claim = or_empty(restore.view.status.claim, ClaimStatus)
-    if claim.creator:
-        return Creator(claim.creator.kind, claim.creator.evidence, claim.creator.guessed)
-    metadata = ClaimMetadata(claim.metadata.labels, claim.metadata.annotations) if claim.metadata else None
-    return creator_of({}, metadata) if claim.name else None
+    """Return what created the backed-up PVC; None until the backup is found. Old operators report only its metadata."""
+    pvc = or_empty(restore.view.status.claim, ClaimStatus)
+    if pvc.creator:
+        return Creator(pvc.creator.kind, pvc.creator.evidence, pvc.creator.guessed)
+    metadata = ClaimMetadata(pvc.metadata.labels, pvc.metadata.annotations) if pvc.metadata else None
+    return creator_of({}, metadata) if pvc.name else None
 
 
 def needs_claim(planned: Planned) -> bool:
@@ -37,19 +36,19 @@ def needs_claim(planned: Planned) -> bool:
 
 
 def creating(planned: Planned) -> Planned:
-    """The same plan in the mode Create. The modes plan alike as long as the PVC does not exist."""
+    """Return the plan in the mode Create. The modes plan alike as long as the PVC does not exist."""
     target = {"persistentVolumeClaim": {"mode": ClaimMode.CREATE.value}}
     return replace(planned, dry_run=merged(planned.dry_run, {"spec": {"target": target}}))
 
 
 def obstacle(planned: Planned, points: Iterable[Point], owners: Mapping[str, str]) -> Problem | None:
-    """Why a controller must not be given this PVC unasked. `points` are the backups that the user's options allow, and
-    `owners` has the owner of each PVC that exists in the namespace."""
-    claim, resolved = planned.row["claim"], planned.resolved
+    """Return why this PVC must not be created for its controller automatically, or None. `points` are the backups that
+    the user's options allow, and `owners` has the owner of each PVC that exists in the namespace."""
+    pvc, resolved = planned.row["claim"], planned.resolved
     of_site = [each for each in points if each.key.site == resolved.site]
     own = next((each for each in of_site if each.key.backup_id == resolved.backup_id), None)
     owner = owner_in(own.tags) if own else ""
-    if early := sorted(name for name, its in owners.items() if name == claim or (owner and its == owner)):
+    if early := sorted(name for name, other in owners.items() if name == pvc or (owner and other == owner)):
         return explained("ControllerStarted", f"its controller already has these PVCs here: {format_names(early)}")
     in_runs = (each for each in of_site if own and each.claim == own.claim and each.at <= own.at and any(_run_of(each)))
     last = max(in_runs, key=lambda each: each.at, default=own)
@@ -61,8 +60,8 @@ def obstacle(planned: Planned, points: Iterable[Point], owners: Mapping[str, str
 
 
 def _outlives(other: Point, own: Point, last: Point) -> bool:
-    """True for a later run's backup of a PVC that may be of the same application. `last` is the last backup that a
-    policy made of the PVC of `own`, or else `own`."""
+    """Return True for a later run's backup of a PVC that may be of the same application. `last` is the last backup that
+    a policy made of the PVC of `own`, or else `own`."""
     if other.at <= own.at or not other.claim or not own.claim or other.claim == own.claim:
         return False
     (policy, run), (own_policy, own_run) = _run_of(other), _run_of(last)
@@ -73,7 +72,7 @@ def _outlives(other: Point, own: Point, last: Point) -> bool:
 
 
 def _run_of(point: Point) -> tuple[str, str]:
-    """Policy and run; empty without a policy. The repeat of a failed backup counts for the run that it repeats."""
+    """Return a backup's policy and run, or two empty strings. A repeated backup counts for its original run."""
     policy = (lineage.run_of(point.tags, point.backup_name) or "").partition("/")[0]
     run = point.tags.get(lineage.RUN_TAG, "").partition("-")[0]
     return (policy, run) if run else ("", "")
@@ -81,7 +80,7 @@ def _run_of(point: Point) -> tuple[str, str]:
 
 @dataclass(slots=True)
 class Outlook:
-    """Whether the applications will find their data. A label is NAMESPACE/CLAIM."""
+    """Whether the applications will find their data after the GitOps sync. A label is NAMESPACE/PVC."""
 
     problems: dict[str, Problem] = field(default_factory=dict)
     doubtful: list[str] = field(default_factory=list)
@@ -89,23 +88,25 @@ class Outlook:
     _notes: dict[str, list[str]] = field(default_factory=lambda: defaultdict(list))
 
     def add(self, label: str, restore: ClaimRestore) -> None:
-        """Takes a plan or a restore whose PVC the application has not taken yet."""
+        """Record any problem or note for a dry run or restore whose PVC the application has not taken yet."""
         if (creator := creator_in(restore)) is None:
             return
-        is_reserved, why = restore.target.mode is ClaimMode.RESERVE, creator.evidence
+        is_reserved, basis = restore.target.mode is ClaimMode.RESERVE, creator.evidence
         if creator.kind is CreatorKind.UNKNOWN:
-            self.problems[label] = explained("ClaimCreatorUnknown", f"it is not known what created this PVC: {why}")
+            self.problems[label] = explained("ClaimCreatorUnknown", f"it is not known what created this PVC: {basis}")
         elif creator.kind is CreatorKind.CONTROLLER and is_reserved:
-            message = f"{restore.title} only reserves the volume, but the PVC appears to belong to a controller ({why})"
+            message = (
+                f"{restore.title} only reserves the volume, but the PVC appears to belong to a controller ({basis})"
+            )
             self.problems[label] = explained("ClaimOnlyReserved", message)
         elif creator.kind is CreatorKind.POD:
             self._notes["these PVCs were ephemeral, so only a Pod of the same name gets their data"].append(label)
         elif creator.guessed:
             done = "their volumes are only reserved" if is_reserved else "they are created with their labels"
-            self._notes[f"it is not known whether a controller looks for these PVCs ({why}); {done}"].append(label)
+            self._notes[f"it is not known whether a controller looks for these PVCs ({basis}); {done}"].append(label)
             self.doubtful.append(label)
         elif creator.kind is CreatorKind.CONTROLLER:
-            self._notes[f"these PVCs are created with their labels, for their controller to adopt ({why})"].append(
+            self._notes[f"these PVCs are created with their labels, for their controller to adopt ({basis})"].append(
                 label
             )
             self.has_controllers = True
@@ -114,7 +115,7 @@ class Outlook:
         return (f"{text}: {', '.join(labels)}" for text, labels in self._notes.items())
 
     def verdict(self) -> str:
-        """What follows once every volume is restored."""
+        """Return the message on whether the sync may begin once every volume is restored."""
         if unknown := sorted({*self.problems, *self.doubtful}):
             return (
                 f"But it is not known whether the applications of these PVCs will find their data: {format_names(unknown)}."

@@ -1,6 +1,6 @@
-"""Plans `--all --claims` and `--reserve`, which restore volumes and reserve them for PVCs that come later.
+"""Plans `--all-pvcs` and `--reserve`, which restore volumes and reserve them for PVCs that come later.
 
-`--all --claims` also creates the PVCs that a controller must find (client/pvc/operator_managed.py).
+`--all-pvcs` also creates the PVCs that a controller must find (client/pvc/operator_managed.py).
 Each namespace restores with its own BackupBank and credentials. One that cannot does not hold back the others.
 """
 
@@ -45,8 +45,6 @@ _ONLY_RESERVE = ("target.persistentVolumeClaim.mode", "Reserve")
 
 @dataclass(slots=True)
 class _Part:
-    """The work in one namespace."""
-
     backend: ClusterBackend
     history: History
     sources: Mapping[str, tuple[str, str]]
@@ -54,26 +52,26 @@ class _Part:
     existing: dict[str, existing_data.ExistingData] = field(default_factory=dict)
     """The PVCs that are bound, or have a running restore."""
     lookups: Mapping[str, Planned] = field(default_factory=dict)
-    """Their dry runs, which are never started."""
+    """The dry runs that find the backups for the `existing` PVCs. They never become restores."""
     choice: RunChoice = field(default_factory=lambda: RunChoice({}))
     plans: list[Planned] = field(default_factory=list)
     restores: dict[str, Raw] = field(default_factory=dict)
-    """Those that exist, and are followed."""
+    """The restores that are already running, and that the command waits for."""
     created: list[Raw] = field(default_factory=list)
-    """Those that have ended, and have created their PVCs."""
+    """The restores that have ended, and have created their PVCs."""
 
     def keep(self, label: str, data: existing_data.ExistingData) -> str:
-        """Accepts what the PVC has, and returns the note for the plan."""
+        """Accept what the PVC has, and return the note for the plan."""
         if data.running:
             self.restores[label] = data.running.raw
             taken = f", from the snapshot of {data.snapshot_at:%Y-%m-%d %H:%M:%S}Z" if data.site else ""
             return f"{label} already has {data.running.title}{taken}; to choose another backup, cancel that restore"
-        maker = disaster_recovery.maker_of(self.history, label.partition("/")[2], data.volume)
-        self.created += [maker.raw] if maker and maker.target.mode is ClaimMode.CREATE else []
+        restore = disaster_recovery.maker_of(self.history, label.partition("/")[2], data.volume)
+        self.created += [restore.raw] if restore and restore.target.mode is ClaimMode.CREATE else []
         return f"{label} is skipped: it is bound to the restored volume {data.volume}, and may have been written since"
 
     def wait_for(self, conflicts: Collection[str]) -> None:
-        """Starts no restore in the consistency groups of these PVCs, because the user may keep their run."""
+        """Refuse the plans in the consistency groups of the conflicting PVCs, because the user may keep their run."""
         refusals: dict[str, Problem] = {}
         for group in self.choice.groups:
             if others := [each for each in group if each in conflicts]:
@@ -83,12 +81,12 @@ class _Part:
         self.plans = [replace(each, refusal=each.refusal or refusals.get(each.label)) for each in self.plans]
 
     def command(self, request: ReserveRequest, start: Sequence[str], labels: Sequence[str], option: str) -> str:
-        """Returns a command for these PVCs, with the options of the request and `option`."""
-        claims, words = [each.partition("/")[2] for each in labels], [*start]
-        for namespace, name in (self.sources[each] for each in claims):
-            words += ["--pvc", name if namespace == self.backend.namespace else f"{namespace}/{name}"]
-        bank = self.other_banks.get(claims[0]) or request.bank
-        return self.backend.suggest(*words, *request.options(option), *[f"--bank={bank}"] * bool(bank))
+        """Return a command for these PVCs, with the options of the request and `option`."""
+        pvcs, args = [each.partition("/")[2] for each in labels], [*start]
+        for namespace, name in (self.sources[each] for each in pvcs):
+            args += ["--pvc", name if namespace == self.backend.namespace else f"{namespace}/{name}"]
+        bank = self.other_banks.get(pvcs[0]) or request.bank
+        return self.backend.suggest(*args, *request.options(option), *[f"--bank={bank}"] * bool(bank))
 
     def to_plan(self) -> RestorePlan:
         possible = [each for each in self.plans if not each.problem]
@@ -104,7 +102,7 @@ class _Part:
 
 @dataclass(slots=True)
 class _Survey:
-    """Collects the plans of all namespaces. The label of a plan or a problem is NAMESPACE/CLAIM."""
+    """Collects the plans of all namespaces. The label of a plan or a problem is NAMESPACE/PVC."""
 
     request: ReserveRequest
     parts: list[_Part] = field(default_factory=list)
@@ -115,23 +113,23 @@ class _Survey:
     seen: set[str] = field(default_factory=set)
     """The namespaces whose own banks have PVCs for them, or have a problem."""
     in_own_banks: dict[str, set[str]] = field(default_factory=dict)
-    """Those PVCs."""
+    """The PVCs that each namespace's own banks have for it."""
     catalog: dict[tuple[str, tuple[str, str] | None], list[Point]] = field(default_factory=dict)
     """The backups of each source PVC in the catalogs of a namespace."""
 
     def add_bank(self, backend: ClusterBackend, *, may_be_empty: bool = False) -> None:
-        """Plans the PVCs that the bank of this namespace has for it."""
+        """Plan the PVCs that the bank of this namespace has for it."""
         request, namespace = self.request, backend.namespace
         every = backend.history()
         points = [each for each in every if request.site in (None, each.key.site)]
         may_be_empty |= self._report_standby_only(backend, points)
         if points or backend.gaps() or not may_be_empty:
-            # It refuses a catalog that may lack volumes, and a site that the bank does not have.
+            # Called only to refuse a catalog that may lack volumes, and a site that the bank does not have.
             backend.volumes(request.site or min((each.key.site for each in every), default=None))
         self._note_catalog(backend, points)
         found = disaster_recovery.contents_of(points, dict(request.map_namespace))
-        for each, claims in found.claims.items():
-            self.in_banks.setdefault(each, set()).update(claims)
+        for each, pvcs in found.claims.items():
+            self.in_banks.setdefault(each, set()).update(pvcs)
         if names := [f"{each.key.volume_id} ({each.name})" for each in found.without_claim]:
             self.notes.append(
                 "these volumes had no PVC, and are not restored; `cinderbank restore ID` restores one:"
@@ -142,9 +140,9 @@ class _Survey:
             message = f"it is not known whether it had a PVC: {point.problem}"
             self.problems[f"volume {point.key.volume_id}"] = explained(point.unreadable.reason, message)
         own, sources, other_banks = dict(found.claims.get(namespace, {})), {}, {}
-        for bank, claims in self._in_other_banks(backend, own):
-            for name in sorted(claims.keys() - own.keys()):
-                own[name], other_banks[name] = claims[name], bank
+        for bank, pvcs in self._in_other_banks(backend, own):
+            for name in sorted(pvcs.keys() - own.keys()):
+                own[name], other_banks[name] = pvcs[name], bank
         for name, old in own.items():
             self.seen.add(namespace)
             self.in_own_banks.setdefault(namespace, set()).add(name)
@@ -158,13 +156,13 @@ class _Survey:
         self.notes += [each.message for (site, _), each in forks.items() if site == request.site]
         if sources:
             self.add_claims(backend, sources, disaster_recovery.last_backups(points, request.as_of), other_banks)
-            left = disaster_recovery.only_left(points)
-            self._excuse(self.parts[-1], {f"{namespace}/{name}" for name, it in sources.items() if it in left})
+            unbound = disaster_recovery.only_left(points)
+            self._excuse(self.parts[-1], {f"{namespace}/{name}" for name, it in sources.items() if it in unbound})
             if _minds_creators(request):
                 self._create_for_controllers(self.parts[-1], points)
 
     def _create_for_controllers(self, part: _Part, points: Sequence[Point]) -> None:
-        """Changes the plans of the PVCs that must exist before their controller starts."""
+        """Change the plans of the PVCs that must exist before their controller starts."""
         if not any(map(operator_managed.needs_claim, part.plans)):
             return
         wanted = BackupSelector(tags=dict(self.request.tag), as_of=self.request.as_of)
@@ -182,37 +180,33 @@ class _Survey:
     def _in_other_banks(
         self, backend: ClusterBackend, own: Collection[str]
     ) -> Iterator[tuple[str, Mapping[str, Sequence[str]]]]:
-        """Unless the user has chosen the bank: each other BackupBank of the namespace, and its PVCs for it.
-
-        Copies outlive their originals. So a PVC whose backups have ended, and have expired in the bank, is only named.
-        Not if the bank has none of the namespace's PVCs: it may have been lost.
-        """
+        """Yield each other BackupBank of the namespace with its PVCs, unless the user has chosen the bank. Copies
+        outlive their originals, so a PVC that is no longer backed up and has only copies left gets just a note. That
+        does not apply if the main bank has none of the namespace's PVCs (`own`): it may have been lost."""
         request = self.request
         banks = {it.metadata.name: it for it in map(BackupBank, backend.cluster.all(BACKUP_BANK))}
         chosen = banks.pop(backend.bank_name, None)
         copy_to = chosen and chosen.spec.copy_to
-        # A bank of the past has claims that were given up since.
+        # A point-in-time view has PVCs that were abandoned since.
         present = [name for name, bank in banks.items() if bank.spec.at is None]
         for name in () if request.bank else present:
             other = backend.for_bank(backend.namespace, name)
             self.notes += [each.message for each in other.gaps()]
             points = [each for each in other.history() if request.site in (None, each.key.site)]
             self._note_catalog(other, [each for each in points if each.last_claim and each.last_claim[1] not in own])
-            claims = disaster_recovery.contents_of(points, dict(request.map_namespace)).claims.get(
-                backend.namespace, {}
-            )
+            pvcs = disaster_recovery.contents_of(points, dict(request.map_namespace)).claims.get(backend.namespace, {})
             ended = disaster_recovery.given_up(points) if own and copy_to and copy_to.name == name else set()
-            expired = [it for it, old in claims.items() if it not in own and all((ns, it) in ended for ns in old)]
+            expired = [it for it, old in pvcs.items() if it not in own and all((ns, it) in ended for ns in old)]
             if expired:
                 self.notes.append(
                     f"these PVCs of namespace {backend.namespace} are not restored, because they are no longer backed"
                     f" up, and only the copies in BackupBank {name} are left; --bank {name} restores them:"
                     f" {format_names(expired)}"
                 )
-            yield name, {claim: old for claim, old in claims.items() if claim not in expired}
+            yield name, {pvc: old for pvc, old in pvcs.items() if pvc not in expired}
 
     def _excuse(self, part: _Part, labels: set[str]) -> None:
-        """A PVC that was gone before the oldest backup of its volume is nothing that a sync misses."""
+        """Drop the plans of `labels` that found no backup. A sync does not miss a PVC deleted before any backup."""
         gone = [
             it.label for it in part.plans if it.label in labels and it.problem and it.problem.reason == "NoBackupFits"
         ]
@@ -230,26 +224,26 @@ class _Survey:
         last_at: Mapping[str, datetime],
         other_banks: Mapping[str, str],
     ) -> None:
-        """Plans those of the PVCs that need it. `sources` has the old namespace and name of each, and `other_banks`
+        """Plan those of the PVCs that need it. `sources` has the old namespace and name of each, and `other_banks`
         the BackupBank of those that the bank of `backend` lacks."""
-        # In this order: a restore that ends in between is seen at work, or its claim as bound.
+        # Read in this order, so that a restore that ends in between is seen as running, or its PVC as bound.
         history, volumes = History(backend.cluster.all(VOLUME_RESTORE)), volumes_of_claims(backend.cluster)
         part, specs, request = _Part(backend, history, sources, other_banks), {}, self.request
-        for claim, source in sources.items():
-            label, bank = f"{backend.namespace}/{claim}", other_banks.get(claim)
+        for pvc, source in sources.items():
+            label, bank = f"{backend.namespace}/{pvc}", other_banks.get(pvc)
             spec = claim_spec(request, bank or backend.bank_name, backend.credentials, source)
             listed = self.catalog.get((backend.namespace, source), ())
-            if data := existing_data.read_existing(backend.cluster, history, claim, volumes.get(claim, ""), listed):
+            if data := existing_data.read_existing(backend.cluster, history, pvc, volumes.get(pvc, ""), listed):
                 part.existing[label] = data
                 if existing_data.needs_dry_run(data, request) or backend.gaps():
                     # This dry run only finds the backup, so it must not fail because the PVC exists.
                     standby = "AsIs" if spec.get("standby") == "AsIs" else "Never"
                     specs[label] = merged(spec, {"target": {"persistentVolumeClaim": None}, "standby": standby})
             elif bank:
-                why = f"BackupBank {bank} has this PVC, and {backend.bank_name} does not"
-                self.problems[label] = explained("ClaimInOtherBank", why)
+                reason = f"BackupBank {bank} has this PVC, and {backend.bank_name} does not"
+                self.problems[label] = explained("ClaimInOtherBank", reason)
             else:
-                specs[label] = disaster_recovery.reserving(spec, claim)
+                specs[label] = disaster_recovery.reserving(spec, pvc)
         plans = backend.plan(specs) if specs else []
         managed = {each.label for each in plans if _minds_creators(request) and operator_managed.needs_claim(each)}
 
@@ -271,7 +265,7 @@ class _Survey:
         self.parts.append(part)
 
     def check_existing(self, part: _Part) -> None:
-        """Reports each PVC that has other data than a first run of the command would give it. Call it after all
+        """Report each PVC that has other data than a first run of the command would give it. Call it after all
         namespaces are planned, because one --as-of has to keep the data of all."""
         conflicts, notes = {}, []
         for label, data in part.existing.items():
@@ -302,18 +296,18 @@ class _Survey:
         part.wait_for([label for label, each in conflicts.items() if each.reason == existing_data.OTHER_BACKUP])
 
     def _report_standby_only(self, backend: ClusterBackend, points: Iterable[Point]) -> bool:
-        """Reports the PVCs of which a standby has data, and the bank has none. Returns True if there are any."""
+        """Report the PVCs of which a standby has data, and the bank has none. Returns True if there are any."""
         held = map(Point.of, recovery_points(backend.cluster.api, backend.namespace, backend.bank_name))
         lost = {it.claim for it in held if it.claim and self.request.site in (None, it.key.site)}
         lost -= {each.last_claim for each in points}
         mapping = dict(self.request.map_namespace)
         own = sorted(it for it in lost if mapping.get(it[0], it[0]) == backend.namespace)
-        words = [*(f"--pvc={'/'.join(each)}" for each in own), *replace(self.request, standby="as-is").options()]
+        args = [*(f"--pvc={'/'.join(each)}" for each in own), *replace(self.request, standby="as-is").options()]
         for _, name in own:
             self.seen.add(backend.namespace)
             self.problems[f"{backend.namespace}/{name}"] = replace(
                 explained(AHEAD_OF_BANK, "the catalog has no backup of this PVC, but a standby has its data"),
-                action=f"To take that data, run {backend.suggest('restore', '--reserve', '--wait', *words)}. If the PVC"
+                action=f"To take that data, run {backend.suggest('restore', '--reserve', '--wait', *args)}. If the PVC"
                 " was retired, exclude it from the standby.",
             )
         return bool(own)
@@ -324,24 +318,24 @@ class _Survey:
 
 
 def plan_reservations(backend: ClusterBackend, request: ReserveRequest) -> RestorePlan:
-    """The plan lacks the problems of `outlook_of`, because these prevent no restore."""
-    survey = _Survey(request)
+    """Plan the restores that reserve volumes. Omit the problems of `assess_readiness`: they prevent no restore."""
+    planner = _Survey(request)
     if not isinstance(request, AllPvcsRequest):
         sources = claims_named(request, backend.namespace)
         require_one_volume(sources, request)
-        survey.add_claims(backend, sources, {}, {})
+        planner.add_claims(backend, sources, {}, {})
     elif request.all_namespaces:
-        _survey_cluster(backend, survey)
+        _survey_cluster(backend, planner)
     else:
-        _survey_namespace(backend, survey)
-    for each in survey.parts:
-        survey.check_existing(each)
-    parts = {each.backend.namespace: each.to_plan() for each in survey.parts}
+        _survey_namespace(backend, planner)
+    for each in planner.parts:
+        planner.check_existing(each)
+    parts = {each.backend.namespace: each.to_plan() for each in planner.parts}
     rows = [row for part in parts.values() for row in part.rows]
     dry_runs = [each for part in parts.values() for each in part.dry_runs]
-    notes = [*dict.fromkeys(survey.notes), *outlook_of(parts, request).notes()]
-    plan = RestorePlan.of(COLUMNS, rows, dry_runs, notes, survey.problems)
-    lookups = [each for part in survey.parts for each in part.lookups.values()]
+    notes = [*dict.fromkeys(planner.notes), *outlook_of(parts, request).notes()]
+    plan = RestorePlan.of(COLUMNS, rows, dry_runs, notes, planner.problems)
+    lookups = [each for part in planner.parts for each in part.lookups.values()]
     warnings = [*dict.fromkeys([*plan.warnings, *reminders_of(lookups)])]
     plan = replace(plan, warnings=warnings, reminders=reminders_of([*dry_runs, *lookups]))
     objects = {label: body for part in parts.values() for label, body in part.objects.items()}
@@ -352,60 +346,60 @@ def plan_reservations(backend: ClusterBackend, request: ReserveRequest) -> Resto
 
 
 def _minds_creators(request: ReserveRequest) -> bool:
-    """False if the user has asked for nothing but reserved volumes."""
+    """Return False if the user has requested only reserved volumes, so that no PVC is created for a controller."""
     return not request.claim and _ONLY_RESERVE not in [(name.removeprefix("spec."), it) for name, it in request.set]
 
 
 def outlook_of(parts: Mapping[str, RestorePlan], request: ReserveRequest) -> operator_managed.Outlook:
-    outlook = operator_managed.Outlook()
+    readiness = operator_managed.Outlook()
     for namespace, part in parts.items() if _minds_creators(request) else ():
         planned = (each.dry_run for each in part.dry_runs if not each.problem)
         restores = map(ClaimRestore, (*part.completed, *part.existing.values(), *planned))
-        for claim, restore in {each.claim: each for each in restores}.items():
-            outlook.add(f"{namespace}/{claim}", restore)
-    return outlook
+        for pvc, restore in {each.claim: each for each in restores}.items():
+            readiness.add(f"{namespace}/{pvc}", restore)
+    return readiness
 
 
-def _survey_namespace(backend: ClusterBackend, survey: _Survey) -> None:
-    survey.add_bank(backend)
-    others = sorted(survey.in_banks.keys() - {backend.namespace})
-    if backend.namespace not in survey.seen and not survey.problems:
+def _survey_namespace(backend: ClusterBackend, planner: _Survey) -> None:
+    planner.add_bank(backend)
+    others = sorted(planner.in_banks.keys() - {backend.namespace})
+    if backend.namespace not in planner.seen and not planner.problems:
         raise InvalidSpec(
             f"the bank has no PVC of namespace {backend.namespace}; it has PVCs of: {format_names(others) or 'none'}."
             f" Use --namespace, --all-namespaces, or --map-namespace OLD={backend.namespace}"
         )
     if others:
-        survey.notes.append(
+        planner.notes.append(
             f"the PVCs of these namespaces are not restored without --all-namespaces: {format_names(others)}"
         )
 
 
-def _survey_cluster(backend: ClusterBackend, survey: _Survey) -> None:
+def _survey_cluster(backend: ClusterBackend, planner: _Survey) -> None:
     banks = backend.cluster.all(BACKUP_BANK, everywhere=True)
     namespaces = sorted({BackupBank(raw).metadata.namespace for raw in banks})
     for namespace in namespaces:
         try:
-            survey.add_bank(backend.for_bank(namespace, survey.request.bank), may_be_empty=True)
+            planner.add_bank(backend.for_bank(namespace, planner.request.bank), may_be_empty=True)
         except CinderbankError as error:
-            survey.seen.add(namespace)
-            survey.problems[f"namespace {namespace}"] = explained(error.reason, error.message)
-    for namespace in sorted(survey.in_banks.keys() - survey.seen):
-        lacks = "its own BackupBank does not list them" if namespace in namespaces else "it has no BackupBank here"
-        survey.problems[f"namespace {namespace}"] = Problem(
+            planner.seen.add(namespace)
+            planner.problems[f"namespace {namespace}"] = explained(error.reason, error.message)
+    for namespace in sorted(planner.in_banks.keys() - planner.seen):
+        cause = "its own BackupBank does not list them" if namespace in namespaces else "it has no BackupBank here"
+        planner.problems[f"namespace {namespace}"] = Problem(
             "BankNotFound",
-            f"a bank has its PVCs {format_names(sorted(survey.in_banks[namespace]))}, but {lacks}",
+            f"a bank has its PVCs {format_names(sorted(planner.in_banks[namespace]))}, but {cause}",
             "Each namespace restores with its own BackupBank and credentials. Secrets are never copied.",
             f"Create the namespace, and in it the Secrets and the BackupBank (`cinderbank init -n {namespace}`). Then run"
             f" this command again. Or add --map-namespace {namespace}=NEW.",
         )
-    for namespace, own in survey.in_own_banks.items():
-        if missed := sorted(survey.in_banks.get(namespace, set()) - own):
-            survey.notes.append(
+    for namespace, own in planner.in_own_banks.items():
+        if missed := sorted(planner.in_banks.get(namespace, set()) - own):
+            planner.notes.append(
                 f"these PVCs of namespace {namespace} are not restored, because only a BackupBank of another namespace"
                 f" lists them: {format_names(missed)}"
             )
-    if not survey.seen and not survey.problems:
-        of_site = f" of site {survey.request.site}" if survey.request.site else ""
+    if not planner.seen and not planner.problems:
+        of_site = f" of site {planner.request.site}" if planner.request.site else ""
         raise InvalidSpec(
             f"no BackupBank of this cluster lists a PVC{of_site}; `cinderbank get points -A` shows what they have, and"
             " `cinderbank init` creates one"

@@ -1,7 +1,5 @@
-"""Plans rollbacks and undos, which swap the volumes of PVCs in place.
-
-The operator does the swap. swaps.py says how a repeated command finds what an earlier one has begun.
-"""
+"""Plans rollbacks and undos, which replace the volumes of PVCs in place. The operator does the replacement.
+`RestoreHistory` lets a repeated command find what an earlier one has begun."""
 
 from __future__ import annotations
 
@@ -40,25 +38,25 @@ _OF_ORDER = (
     *("bank", "credentials", "name", "type", "zone", "size_gib", "set"),
     *("map_namespace", "map_class", "map_type", "map_zone"),
 )
-"""The fields that say what is wanted, besides --claim. --as-of counts as it was typed: "1 hour ago" is the same order
-a minute later."""
+"""The fields that identify a request, besides --pvc. --as-of counts as it was typed, so "1 hour ago" is the same
+request a minute later."""
 
 
 @dataclass(frozen=True, slots=True)
 class Now:
-    """What a proposal is made from."""
+    """The restores and PVCs of a namespace, from which a rollback or an undo is proposed."""
 
     history: History
     volumes: Mapping[str, str]
     """The PersistentVolume of each PVC."""
     taken: Collection[str] = ()
-    """PVCs that an incomplete set of this order has. A dry run into them would warn of it."""
+    """The PVCs that an incomplete set of the same request already has. A dry run into them would warn of that set."""
 
 
 @dataclass(frozen=True, slots=True)
 class Proposal:
     specs: Mapping[str, Raw]
-    """By PVC, without the set. Empty if the swap is not possible."""
+    """The restore spec for each PVC, without the set. Empty if the rollback is not possible."""
     columns: str
     rows: Sequence[Mapping[str, Any]]
     plans: Sequence[Planned]
@@ -70,7 +68,7 @@ Proposer = Callable[[Now], Proposal | RestorePlan]
 
 
 def plan_rollback(backend: ClusterBackend, request: RollbackRequest) -> RestorePlan:
-    """Takes PVCs back to the newest run that has a backup of each."""
+    """Plan the rollback of PVCs to the newest run that has a backup of each."""
     return plan_swap(backend.cluster, request, partial(_propose_rollback, backend, request))
 
 
@@ -81,11 +79,11 @@ def plan_undo(backend: ClusterBackend, request: UndoRequest) -> RestorePlan:
 def plan_rollback_to_backup(
     cluster: Cluster, backup_id: str, specs: Mapping[str, Raw], warnings: Sequence[Warned]
 ) -> RestorePlan:
-    """Takes the first PVC of `specs` back to this backup, and the others to the same run. It searches no other run and
-    continues no earlier swap. `warnings` are about the backup."""
-    now = _read_state(cluster)
-    now.history.require_free(specs, None)
-    plans = dry_run.plan(cluster, {it: replacing(spec, it, now.volumes.get(it, "")) for it, spec in specs.items()})
+    """Plan the rollback of the first PVC of `specs` to this backup, and of the others to the same run. Search no other
+    run, and continue no earlier rollback. `warnings` are about the backup."""
+    state = _read_state(cluster)
+    state.history.require_free(specs, None)
+    plans = dry_run.plan(cluster, {it: replacing(spec, it, state.volumes.get(it, "")) for it, spec in specs.items()})
     if not any(each.problem for each in plans):
         # The first backup is named, so its dry run reports neither the namespace of a policy nor the leader of a set.
         newest = {name: own[0] for name, own in histories_of(plans).items()}
@@ -99,56 +97,58 @@ def plan_rollback_to_backup(
                 reason=NO_COMMON_RUN,
             )
         warnings = [*warnings, *consistency_warnings(chosen, "Choose another backup")]
-    proposal = _rollback_to([plans[0].noting(warnings), *plans[1:]], now)
-    return _plan_set(cluster, now.history, digest(sorted(specs), backup_id), proposal)
+    proposal = _rollback_to([plans[0].noting(warnings), *plans[1:]], state)
+    return _plan_set(cluster, state.history, digest(sorted(specs), backup_id), proposal)
 
 
 def plan_swap(cluster: Cluster, request: SwapRequest, propose: Proposer) -> RestorePlan:
-    """Finds the swap that the same request has begun, or plans a new one."""
-    order = digest(sorted(set(request.claim)), {name: it for name in _OF_ORDER if (it := vars(request).get(name))})
-    now = _read_state(cluster)
-    begun = now.history.unfinished(order)
+    """Find the rollback or undo that the same request has begun, or plan a new one with `propose`."""
+    request_id = digest(sorted(set(request.claim)), {name: it for name in _OF_ORDER if (it := vars(request).get(name))})
+    state = _read_state(cluster)
+    begun = state.history.unfinished(request_id)
     if begun and begun.is_at_work:
         return _earlier(Earlier.RUNNING, begun.members)
-    if not begun and (done := now.history.unreported(order, now.volumes, datetime.now(UTC))):
+    if not begun and (done := state.history.unreported(request_id, state.volumes, datetime.now(UTC))):
         return _earlier(Earlier.COMPLETED, done.members)
     if begun is None or not begun.is_failing or request.dry_run:
-        proposal = propose(replace(now, taken=begun.claims if begun else ()))
+        proposal = propose(replace(state, taken=begun.claims if begun else ()))
         if isinstance(proposal, RestorePlan):
             return proposal
         if begun is None or request.dry_run or begun.agrees_with(proposal.specs):
-            return _plan_set(cluster, now.history, order, proposal, begun, is_undo=request.undo)
+            return _plan_set(cluster, state.history, request_id, proposal, begun, is_undo=request.undo)
     return _earlier(Earlier.STUCK, begun.members)
 
 
-def require_still_free(cluster: Cluster, claims: Collection[str], member: Raw) -> None:
-    """Raises InvalidSpec if a restore outside the set of `member` has taken one of the PVCs since the plan was made."""
+def require_still_free(cluster: Cluster, pvcs: Collection[str], member: Raw) -> None:
+    """Raise InvalidSpec if a restore outside the set of `member` has taken one of the PVCs since the plan was made."""
     history = History(cluster.all(VOLUME_RESTORE))
-    history.require_free(claims, history.swap_of(member["metadata"]["name"]))
+    history.require_free(pvcs, history.swap_of(member["metadata"]["name"]))
 
 
 def _read_state(cluster: Cluster) -> Now:
     return Now(History(cluster.all(VOLUME_RESTORE)), lookup.volumes_of_claims(cluster))
 
 
-def _earlier(state: Earlier, restores: Sequence[ClaimRestore]) -> RestorePlan:
-    return RestorePlan("", [], [], earlier=state, existing={each.name: each.raw for each in restores})
+def _earlier(progress: Earlier, restores: Sequence[ClaimRestore]) -> RestorePlan:
+    return RestorePlan("", [], [], earlier=progress, existing={each.name: each.raw for each in restores})
 
 
 def _plan_set(
     cluster: Cluster,
     history: History,
-    order: str,
+    request_id: str,
     proposal: Proposal,
     begun: Swap | None = None,
     *,
     is_undo: bool = False,
 ) -> RestorePlan:
     history.require_free(proposal.specs, begun)
-    objects = members(begun.name if begun else history.new_set_name(order, proposal.specs), order, proposal.specs)
+    objects = members(
+        begun.name if begun else history.new_set_name(request_id, proposal.specs), request_id, proposal.specs
+    )
     pods, notes = lookup.users_of(cluster, objects) if objects else [], [*proposal.notes]
-    if is_undo and (lone := [each.name for each in pods if not each.returns]):  # other dry runs say so themselves
-        notes.append(f"no controller recreates these Pods after they are deleted: {', '.join(lone)}")
+    if is_undo and (unmanaged := [each.name for each in pods if not each.returns]):  # other dry runs report this
+        notes.append(f"no controller recreates these Pods after they are deleted: {', '.join(unmanaged)}")
     return replace(
         RestorePlan.of(proposal.columns, proposal.rows, proposal.plans, notes),
         objects=objects,
@@ -158,8 +158,8 @@ def _plan_set(
     )
 
 
-def _propose_rollback(backend: ClusterBackend, request: RollbackRequest, now: Now) -> Proposal:
-    found = selected(backend.cluster, request, now.volumes)
+def _propose_rollback(backend: ClusterBackend, request: RollbackRequest, state: Now) -> Proposal:
+    found = selected(backend.cluster, request, state.volumes)
     sources = claims_named(request, backend.namespace) or {
         name: (old_namespace(request, backend.namespace), name) for name in found.names
     }
@@ -168,25 +168,25 @@ def _propose_rollback(backend: ClusterBackend, request: RollbackRequest, now: No
 
     def planner(times: Mapping[str, datetime | None]) -> list[Planned]:
         specs = {}
-        for claim, until in times.items():
-            spec = claim_spec(request, backend.bank_name, backend.credentials, sources[claim], until)
-            without_claim = merged(spec, {"target": {"persistentVolumeClaim": None}})
-            specs[claim] = without_claim if claim in now.taken else replacing(spec, claim, now.volumes.get(claim, ""))
+        for pvc, until in times.items():
+            spec = claim_spec(request, backend.bank_name, backend.credentials, sources[pvc], until)
+            without_pvc = merged(spec, {"target": {"persistentVolumeClaim": None}})
+            specs[pvc] = without_pvc if pvc in state.taken else replacing(spec, pvc, state.volumes.get(pvc, ""))
         return backend.plan(specs)
 
     newest = backend.with_lost(planner(dict.fromkeys(sources)))
-    # Only the lack of a backup excuses the PVC of a replica that is scaled down.
+    # The PVC of a scaled-down replica may be skipped for lack of a backup, but not for another problem.
     idle = [it for it in newest if it.label in found.idle and (not it.problem or it.problem.reason == "NoBackupFits")]
     plans, notes = [each for each in newest if each not in idle], []
     if not any(each.problem for each in plans):
         plans = _choose_run(backend, request, plans, [each for each in idle if not each.problem], planner)
     if not any(each.problem for each in plans):
         require_room(found, {each.label: each.row["sizeBytes"] // GIB for each in plans})
-        if left := [each.label for each in idle if each.label not in {it.label for it in plans}]:
+        if skipped := [each.label for each in idle if each.label not in {it.label for it in plans}]:
             notes.append(
-                f"these PVCs of scaled-down replicas have no matching backup, and are not changed: {format_names(left)}"
+                f"these PVCs of scaled-down replicas have no matching backup, and are not changed: {format_names(skipped)}"
             )
-    return _rollback_to(plans, now, notes)
+    return _rollback_to(plans, state, notes)
 
 
 def _choose_run(
@@ -196,12 +196,12 @@ def _choose_run(
     idle: Sequence[Planned],
     planner: Callable[[Mapping[str, datetime | None]], list[Planned]],
 ) -> list[Planned]:
-    """Returns the plans for one run, and for those `idle` PVCs that it includes. Raises InvalidSpec (NoCommonRun)."""
+    """Return the plans for one run, and for those `idle` PVCs that it includes. Raises InvalidSpec (NoCommonRun)."""
     histories, labels = histories_of([*plans, *idle]), [each.label for each in plans]
     failures: dict[str, str] = {}
 
     def read_older(names: Collection[str], until: datetime) -> bool:
-        """A dry run reports only recent backups. Returns False if there are no older ones."""
+        """Extend the histories, as a dry run reports only recent backups. Return False if there are no older ones."""
         ends = {name: histories[name][-1].snapshot_at - timedelta(microseconds=1) for name in names}
         older = planner({name: min(end, until + _MAX_SNAPSHOT_SPREAD) for name, end in ends.items()})
         for each in older:
@@ -230,32 +230,32 @@ def _choose_run(
     return apply_choice(backend, replace(request, same_run=True), chosen, choice)
 
 
-def _rollback_to(plans: Sequence[Planned], now: Now, notes: Sequence[str] = ()) -> Proposal:
+def _rollback_to(plans: Sequence[Planned], state: Now, notes: Sequence[str] = ()) -> Proposal:
     specs = {}
     if not any(each.problem for each in plans):
-        specs = {it.label: replacing(it.body["spec"], it.label, now.volumes.get(it.label, "")) for it in plans}
+        specs = {it.label: replacing(it.body["spec"], it.label, state.volumes.get(it.label, "")) for it in plans}
     rows = [
-        each.row | {"claim": each.label, "oldVolume": now.volumes.get(each.label) or "(none)"}
+        each.row | {"claim": each.label, "oldVolume": state.volumes.get(each.label) or "(none)"}
         for each in plans
         if not each.problem
     ]
     return Proposal(specs, COLUMNS, rows, plans, notes)
 
 
-def _propose_undo(backend: ClusterBackend, request: UndoRequest, now: Now) -> Proposal | RestorePlan:
+def _propose_undo(backend: ClusterBackend, request: UndoRequest, state: Now) -> Proposal | RestorePlan:
     if request.volumes:
-        found = undoing.of_restore(now.history, kind_and_name(request.volumes[0])[1], now.volumes)
+        found = undoing.of_restore(state.history, kind_and_name(request.volumes[0])[1], state.volumes)
     else:
-        found = undoing.of_claims(now.history, selected(backend.cluster, request, now.volumes).names, now.volumes)
+        found = undoing.of_claims(state.history, selected(backend.cluster, request, state.volumes).names, state.volumes)
     if not found.restores:
         return _earlier(Earlier.UNDONE, found.already)
-    specs = {each.claim: _undo_spec(request, each, now.volumes.get(each.claim, "")) for each in found.restores}
+    specs = {each.claim: _undo_spec(request, each, state.volumes.get(each.claim, "")) for each in found.restores}
     require_one_set(specs)
-    plans = backend.plan({claim: spec for claim, spec in specs.items() if claim not in now.taken})
+    plans = backend.plan({pvc: spec for pvc, spec in specs.items() if pvc not in state.taken})
     rows = [
         {
             "claim": each.claim,
-            "oldVolume": now.volumes.get(each.claim) or "(none)",
+            "oldVolume": state.volumes.get(each.claim) or "(none)",
             "newVolume": each.swap.old_volume,
             "keptAt": each.swap.at,
             "undoes": each.title,
@@ -273,7 +273,7 @@ def _undo_spec(request: UndoRequest, undone: ClaimRestore, volume: str) -> Raw:
 
 
 def selected(cluster: Cluster, arguments: SwapRequest, existing: Collection[str]) -> Selected:
-    """The PVCs of --statefulset or --selector, else the names of --claim."""
+    """Return the PVCs of --statefulset or --selector, or else those named with --pvc."""
     if arguments.statefulset:
         return lookup.by_stateful_set(cluster, arguments.statefulset, existing)
     if arguments.selector:

@@ -1,14 +1,14 @@
-"""Makes the sets of VolumeRestores that swap the volumes of claims, and recognizes them again. Pure functions.
+"""Makes the sets of VolumeRestores that replace the volumes of PVCs, and finds them again. Pure functions.
 
-A command keeps nothing on the user's machine. Each restore has a digest of what was asked for, the *order*, as a label.
+A command keeps nothing on the user's machine. Each restore has a digest of the user's request, the *order*, as a label.
 So the same command finds what it has begun:
 
 | the last set of the order | the same command |
 |---|---|
-| is at work | follows it |
+| is running | follows it |
 | lacks members | creates them if its plan agrees; else it cancels the set and begins anew |
 | is failing | waits for its end, and begins anew |
-| was completed within an hour, no command has said so, and the claims still have its volumes | says so |
+| was completed within an hour, no command has reported that, and the PVCs still have its volumes | reports it |
 | has ended otherwise | begins anew |
 """
 
@@ -45,7 +45,7 @@ def digest(*parts: object) -> str:
 
 
 class ClaimRestore:
-    """A VolumeRestore, as far as its claim is concerned."""
+    """A VolumeRestore into a PVC. `claim` is the PVC's name, and `swap` the status of the rollback or reservation."""
 
     def __init__(self, raw: Raw) -> None:
         self.raw, self.view = raw, VolumeRestore(raw)
@@ -77,7 +77,7 @@ class ClaimRestore:
 
     @property
     def is_given_up(self) -> bool:
-        """True if it has failed, or is going to."""
+        """True if the restore has failed or was canceled, or is going to end that way."""
         outcome = self.view.status.outcome
         if outcome and outcome.phase:
             return outcome.phase != "Completed"
@@ -93,7 +93,7 @@ class ClaimRestore:
 
 @dataclass(frozen=True, slots=True)
 class Swap:
-    """The existing members of one set. A restore without a set is one alone."""
+    """The existing restores of one rollback or undo. A restore without a set counts as a set of one."""
 
     members: Sequence[ClaimRestore]
 
@@ -120,7 +120,7 @@ class Swap:
 
     @property
     def is_at_work(self) -> bool:
-        """True if the operator needs nothing more from a command."""
+        """True if the rollback is running, and the operator needs nothing more from a command."""
         if any(each.is_committed for each in self.members):
             return not self.has_ended
         return len(self.members) >= self.size and not self.has_ended and not self.is_failing
@@ -130,8 +130,8 @@ class Swap:
         return any(each.is_given_up for each in self.members)
 
     def agrees_with(self, specs: Mapping[str, Raw]) -> bool:
-        """True if its members are a part of the set with this spec for each claim."""
-        wanted = {claim: _essence(view(VolumeRestoreSpec, spec)) for claim, spec in specs.items()}
+        """Return True if the existing members fit the set that `specs` describes, which has a spec for each PVC."""
+        wanted = {pvc: _essence(view(VolumeRestoreSpec, spec)) for pvc, spec in specs.items()}
         return self.size == len(specs) and all(wanted.get(it.claim) == _essence(it.view.spec) for it in self.members)
 
 
@@ -142,7 +142,7 @@ def _essence(spec: VolumeRestoreSpec) -> tuple[object, ...]:
 
 
 class History:
-    """The restores into the claims of one namespace, the oldest first. Dry runs are left out."""
+    """The restores into the PVCs of one namespace, oldest first, without dry runs. `swaps` has the rollback sets."""
 
     def __init__(self, restores: Iterable[Raw]) -> None:
         found = (each for each in map(ClaimRestore, restores) if each.claim and not each.view.spec.dry_run)
@@ -159,26 +159,26 @@ class History:
         return self._by_claim.get(claim, ())
 
     def swap_of(self, name: str) -> Swap | None:
-        return next((swap for swap in self.swaps if any(each.name == name for each in swap.members)), None)
+        return next((rollback for rollback in self.swaps if any(each.name == name for each in rollback.members)), None)
 
     def new_volume(self, restore: ClaimRestore) -> str:
-        """The PersistentVolume that it gives to its claim."""
+        """Return the PersistentVolume that the restore gives to its PVC."""
         if undone := self.by_name.get(restore.undoes):
             return undone.swap.old_volume
         return or_empty(restore.view.status.claim, ClaimStatus).persistent_volume
 
     def giver(self, claim: str, volume: str) -> ClaimRestore | None:
-        """The last completed restore that gave the claim this PersistentVolume."""
+        """Return the last completed restore that gave the PVC this PersistentVolume."""
         found = (each for each in reversed(self.into(claim)) if each.is_completed and self.new_volume(each) == volume)
         return next(found, None) if volume else None
 
     def at_work(self, claim: str) -> ClaimRestore | None:
-        """The restore that is going to give this claim a volume."""
+        """Return the running restore that is going to give this PVC a volume."""
         return next((each for each in self.into(claim) if not each.has_ended and not each.is_given_up), None)
 
     def require_free(self, claims: Iterable[str], own: Swap | None) -> None:
-        """Raises InvalidSpec if a restore is at work on one of the claims, other than those of `own`."""
-        if others := [it for claim in claims if (it := self.at_work(claim)) and not (own and it in own.members)]:
+        """Raise InvalidSpec if a restore outside the set `own` is running for one of the PVCs."""
+        if others := [it for pvc in claims if (it := self.at_work(pvc)) and not (own and it in own.members)]:
             namespace = others[0].view.metadata.namespace
             raise InvalidSpec(
                 f"another restore is in progress for {', '.join(each.claim for each in others)}. Wait for it, or"
@@ -190,65 +190,64 @@ class History:
         return next((each for each in reversed(self.swaps) if each.order == order and not each.has_ended), None)
 
     def unreported(self, order: str, volumes: Mapping[str, str], now: datetime) -> Swap | None:
-        """See the table above. `volumes` has the present PersistentVolume of each claim."""
-        for swap in (each for each in reversed(self.swaps) if each.order == order):
-            ended_at = max(each.view.status.completed_at or now for each in swap.members)
-            is_reported = any(REPORTED_ANNOTATION in each.view.metadata.annotations for each in swap.members)
-            is_in_force = all(self.giver(each.claim, volumes.get(each.claim, "")) is each for each in swap.members)
+        """Return a recently completed rollback with the request digest `order` that is still in force, and that no
+        command has reported. `volumes` has the present PersistentVolume of each PVC."""
+        for rollback in (each for each in reversed(self.swaps) if each.order == order):
+            ended_at = max(each.view.status.completed_at or now for each in rollback.members)
+            is_reported = any(REPORTED_ANNOTATION in each.view.metadata.annotations for each in rollback.members)
+            is_in_force = all(self.giver(each.claim, volumes.get(each.claim, "")) is each for each in rollback.members)
             if is_in_force and not is_reported and now - ended_at <= NEWS_FOR:
-                return swap
+                return rollback
         return None
 
     def new_set_name(self, order: str, specs: Mapping[str, Raw]) -> str:
-        """A name that no set has. Two commands that see and want the same get the same, so only one set is made."""
+        """Return an unused set name. Equal concurrent commands get the same one, so only one set is created."""
         return f"swap-{digest(order, specs, [each.name for each in self.swaps])}"
 
 
 def replacing(spec: Raw, claim: str, old_volume: str) -> Raw:
-    """Returns the spec with the mode Replace."""
     target = {"persistentVolumeClaim": {"name": claim, "mode": ClaimMode.REPLACE.value, "oldVolume": old_volume}}
     return merged(inheriting(spec), {"target": target})
 
 
 def inheriting(spec: Raw) -> Raw:
-    """Returns the spec with the reclaim policy Inherit, unless the user has set another."""
+    """Return the spec with the reclaim policy Inherit, unless the user has set another."""
     return merged({"target": {"persistentVolumeClaim": {"reclaimPolicy": "Inherit"}}}, spec)
 
 
 def members(set_name: str, order: str, specs: Mapping[str, Raw]) -> dict[str, Raw]:
-    """Returns the VolumeRestore to create for each claim and its spec."""
+    """Return the VolumeRestore to create for each PVC and its spec."""
     in_set = {"target": {"persistentVolumeClaim": {"set": {"name": set_name, "size": len(specs)}}}}
     labels = {"metadata": {"labels": {ORDER_LABEL: order}}} if order else {}
-    return {claim: merged(named(claim, set_name, merged(spec, in_set)), labels) for claim, spec in specs.items()}
+    return {pvc: merged(named(pvc, set_name, merged(spec, in_set)), labels) for pvc, spec in specs.items()}
 
 
 def repeated(history: History, names: Collection[str], fields: Sequence[tuple[str, str]]) -> list[Raw]:
-    """Returns a new set for the set of each of these failed restores. Only those that are named get the `fields`. Raises
-    InvalidSpec."""
+    """Return restores that retry the sets of the failed `names`. Only those named get `fields`. Raises InvalidSpec."""
     bodies: list[Raw] = []
-    for swap in (each for each in history.swaps if any(it.name in names for it in each.members)):
-        first = swap.members[0].title
-        if not swap.has_ended:
+    for rollback in (each for each in history.swaps if any(it.name in names for it in each.members)):
+        first = rollback.members[0].title
+        if not rollback.has_ended:
             raise InvalidSpec(
                 f"the set of {first} can only be retried as a whole, and has not finished yet; try again later"
             )
-        if len(swap.members) < swap.size:
+        if len(rollback.members) < rollback.size:
             raise InvalidSpec(
-                f"the set of {first} has only {len(swap.members)} of its {swap.size} VolumeRestores; run the"
+                f"the set of {first} has only {len(rollback.members)} of its {rollback.size} VolumeRestores; run the"
                 " `cinderbank rollback` command again instead"
             )
         specs = {
             it.claim: with_fields(
                 VOLUME_RESTORE, merged(it.raw["spec"], {"cancel": None}), fields if it.name in names else ()
             )
-            for it in swap.members
+            for it in rollback.members
             if not it.is_completed
         }
-        bodies += members(history.new_set_name(swap.order, specs), swap.order, specs).values()
+        bodies += members(history.new_set_name(rollback.order, specs), rollback.order, specs).values()
     return bodies
 
 
 def named(claim: str, occasion: object, spec: Raw) -> Raw:
-    """Returns a VolumeRestore whose name follows from claim and occasion, so that it cannot be created twice."""
+    """Return a VolumeRestore whose name follows from the PVC and `occasion`, so that it cannot be created twice."""
     name = f"{re.sub('[^a-z0-9]+', '-', claim)[:50].strip('-')}-{digest(claim, occasion)[:10]}"
     return {"apiVersion": API_VERSION, "kind": VOLUME_RESTORE, "metadata": {"name": name}, "spec": spec}

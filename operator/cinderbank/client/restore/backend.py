@@ -13,11 +13,11 @@ from cinderbank.kube.objects import Raw
 
 
 class PlanningBackend(Protocol):
-    """Every member may raise CinderbankError."""
+    """Lists backups and runs dry runs for the planners. Every member may raise CinderbankError."""
 
     @property
     def bank_name(self) -> str:
-        """For the bankRef of a spec."""
+        """The name for the bankRef of a spec."""
 
     @property
     def credentials(self) -> Raw:
@@ -28,33 +28,33 @@ class PlanningBackend(Protocol):
         """The namespace of a PVC that is named without one."""
 
     def volumes(self, site: str | None) -> list[tuple[str, str]]:
-        """Returns site and id of each volume of one site that has backups. Without `site` there must be only one."""
+        """Return site and id of each volume of one site that has backups. Without `site` there must be only one."""
 
     def history(self) -> list[Point]:
-        """Returns enough backups to tell which volumes have replaced which."""
+        """Return enough backups to determine which volumes have replaced which."""
 
     def gaps(self) -> list[Warned]:
-        """Warns if the listings may lack backups."""
+        """Return warnings if the listings may lack backups."""
 
     def plan(self, specs: Mapping[str, Raw]) -> list[Planned]:
-        """Returns a plan for each label and spec of a VolumeRestore. Creates nothing in the cloud."""
+        """Return a plan for each label and spec of a VolumeRestore. Creates nothing in the cloud."""
 
     def with_known_backups(self, plans: list[Planned]) -> list[Planned]:
-        """Adds the warnings that follow from what is known of backups outside of the bank."""
+        """Add the warnings that follow from what is known of backups outside of the bank."""
 
     def unfinished(self, spec: Raw) -> Raw | None:
-        """Returns the run of an earlier command that continues if this spec is asked for."""
+        """Return the interrupted run of an earlier command that a request for this spec would continue."""
 
     def suggest(self, *words: str) -> str:
-        """Returns a `cinderbank` command for this bank, cluster and namespace, for use in a message."""
+        """Return a `cinderbank` command for this bank, cluster and namespace, for use in a message."""
 
 
 class ClusterBackend(PlanningBackend, Protocol):
-    """For the modes that need PVCs."""
+    """A planning backend with access to a cluster, for the restore modes that need PVCs."""
 
     cluster: Cluster
 
     def with_lost(self, plans: list[Planned]) -> list[Planned]: ...
 
     def for_bank(self, namespace: str, bank: str | None) -> ClusterBackend:
-        """Returns the backend for another BackupBank of this cluster; without a name, for the default one."""
+        """Return the backend for another BackupBank of this cluster; without a name, for the default one."""

@@ -39,14 +39,14 @@ def histories_of(plans: Iterable[Planned]) -> dict[str, list[RunBackup]]:
 
 
 def as_of_option(snapshot_at: datetime) -> str:
-    """Returns the option that includes this snapshot. A status drops the fraction of a second."""
+    """Return the option that includes this snapshot. A status drops the fraction of a second."""
     return f"--as-of={format_time(snapshot_at + timedelta(seconds=1))}"
 
 
 def apply_choice(
     backend: PlanningBackend, request: RestoreRequest, plans: Sequence[Planned], choice: RunChoice
 ) -> list[Planned]:
-    """Plans again where the choice is not the newest backup, and adds the warnings."""
+    """Plan again where the choice is not the newest backup, and add the warnings."""
     specs = {
         each.label: each.spec_for(backup.site, backup.backup_id)
         for each in plans
@@ -59,7 +59,7 @@ def apply_choice(
 
 
 def with_warnings(plans: Sequence[Planned], choice: RunChoice, request: RestoreRequest) -> list[Planned]:
-    """The warnings about runs come first, because a plan keeps only the first few."""
+    """Add the warnings about runs to the plans. They come first, because a plan keeps only the first few."""
     warnings: dict[str, list[Warned]] = defaultdict(list)
     for names, warning in _warnings(choice, request):
         named = replace(warning, message=_with_volume_names(warning.message, plans))
@@ -71,7 +71,7 @@ def with_warnings(plans: Sequence[Planned], choice: RunChoice, request: RestoreR
 def with_refusals(
     plans: Sequence[Planned], choice: RunChoice, command: Callable[[Sequence[str], str], str]
 ) -> list[Planned]:
-    """Refuses the groups for which the user has to choose. `command` restores some volumes with one more option."""
+    """Refuse the plans of groups for which the user has to choose. `command(labels, option)` formats a suggestion."""
     refusals: dict[str, Problem] = {}
     for held in (each for each in choice.held_back if each.needs_consent):
         action = f"For the newest backups, which may not be consistent, run {command(held.names, '--mixed-runs')}."
@@ -85,7 +85,7 @@ def with_refusals(
 
 
 def _with_volume_names(message: str, plans: Iterable[Planned]) -> str:
-    """The table of a plan shows names, even if the volumes were selected by their IDs."""
+    """Add names to the volume IDs in a message, because the plan table shows names even for a selection by ID."""
     for each in plans:
         if each.label in message and (source := each.restore.status.source) and source.id == each.label and source.name:
             message = message.replace(source.id, f"{source.name[:80]} ({source.id})")

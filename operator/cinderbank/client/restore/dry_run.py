@@ -28,18 +28,17 @@ from cinderbank.kube.objects import RECOVERY_POINT, VOLUME_BACKUP, VOLUME_RESTOR
 from cinderbank.restore.standby_state import StandbyMode
 
 PATIENCE_SECONDS = 150.0
-"""Dry runs are given up if none of them changes for this long. The search and the check of chunks take a minute each at
-most."""
+"""Dry runs are abandoned if none changes for this long. The search and the chunk check take up to a minute each."""
 
 
 @dataclass(frozen=True, slots=True)
 class Planned:
-    """The plan of one restore."""
+    """One planned restore, as its finished dry run describes it."""
 
     label: str
     dry_run: Raw
     noted: tuple[Warned, ...] = ()
-    """Warnings about the choice of the backup that the command has, and the dry run cannot know."""
+    """The command's own warnings about the choice of the backup, which the dry run cannot know."""
     refusal: Problem | None = None
     """Why the command does not start the restore, although the operator would."""
 
@@ -57,12 +56,12 @@ class Planned:
 
     @property
     def volume(self) -> tuple[str, str]:
-        """Site and id of the backed-up volume. Only without a problem."""
+        """The site and ID of the backed-up volume. Valid only if `problem` is None."""
         return self.resolved.site, or_empty(self.restore.status.source, SourceVolume).id
 
     @property
     def cloud(self) -> str:
-        """Cloud, project and region. An earlier operator says less."""
+        """The target cloud, project and region. An earlier operator reports less."""
         status, named = self.restore.status, self.restore.spec.cloud_credentials_ref
         return status.cloud or status.project or f"{named.cloud_name} in Secret {named.secret_name}"
 
@@ -94,7 +93,7 @@ class Planned:
         return [RunBackup(it.site, it.backup_id, self.volume[1], it.snapshot_at, run, run, policy)]
 
     def spec_for(self, site: str, backup_id: str) -> Raw:
-        """The spec of a restore of this backup, with the same bank and target."""
+        """Return the spec of a restore of this backup, with the same bank and target."""
         bank = {"bankRef": {"name": self.resolved.bank_name}, "backupID": backup_id, "site": site}
         return {name: value for name, value in self.dry_run["spec"].items() if name != "dryRun"} | {
             "source": {"bank": bank}
@@ -102,17 +101,17 @@ class Planned:
 
     @property
     def row(self) -> dict[str, Any]:
-        """What the restore would do. Only without a problem."""
+        """The row of the plan table: what the restore would do. Valid only if `problem` is None."""
         status, target, resolved = self.restore.status, self.restore.spec.target, self.resolved
         source, placement = or_empty(status.source, SourceVolume), or_empty(status.placement, Placement)
-        claim, planned = target.persistent_volume_claim, or_empty(status.plan, Plan)
+        pvc, planned = target.persistent_volume_claim, or_empty(status.plan, Plan)
         return {
             "volume": source.name or source.id,
             "site": resolved.site,
             "snapshotAt": resolved.snapshot_at,
             "backupID": resolved.backup_id,
-            "target": target.name or ("(generated)" if claim else source.name),
-            "claim": claim.name if claim else None,
+            "target": target.name or ("(generated)" if pvc else source.name),
+            "claim": pvc.name if pvc else None,
             "type": placement.volume_type or "(default)",
             "zone": placement.availability_zone or "(default)",
             "sizeBytes": planned.size_gib << 30,
@@ -132,7 +131,7 @@ class Planned:
 
 
 def plan(cluster: Cluster, specs: Mapping[str, Raw]) -> list[Planned]:
-    """Returns a plan for each label and spec of a VolumeRestore. Deletes its dry runs, also when it is interrupted."""
+    """Return a plan for each label and spec of a VolumeRestore. Deletes its dry runs, also when it is interrupted."""
     runs: list[Raw] = []
     try:
         for label, spec in specs.items():
@@ -151,8 +150,8 @@ def plan(cluster: Cluster, specs: Mapping[str, Raw]) -> list[Planned]:
 
 
 def _are_answered(runs: Sequence[Raw]) -> bool:
-    seen = [bool(VolumeRestore(raw).status.observed_generation) for raw in runs]
-    if any(seen) and not all(seen):  # the operator runs, and has many to do
+    observed = [bool(VolumeRestore(raw).status.observed_generation) for raw in runs]
+    if any(observed) and not all(observed):  # the operator is running, but has a backlog
         return False
     return all(is_ready(raw) or any(map(_is_answer, problems(raw))) for raw in runs)
 
@@ -162,20 +161,19 @@ def _is_answer(problem: Problem) -> bool:
 
 
 def with_lost(planned: Planned, lost: Iterable[Point]) -> Planned:
-    """Adds a warning for each of these backups that the selector would have preferred. Only their VolumeBackups tell of
-    them: the bank has no trace."""
+    """Add a warning for each `lost` backup that the selector would have preferred. Only VolumeBackups record them."""
     selector, resolved = (
         or_empty(planned.restore.spec.source.bank, BankSource).selector,
         planned.restore.status.resolved,
     )
     if not stored(selector) or resolved is None:
         return planned
-    wanted, taken = Selector.read(stored(selector), "selector").to(BackupSelector), resolved.snapshot_at
+    wanted, snapshot_at = Selector.read(stored(selector), "selector").to(BackupSelector), resolved.snapshot_at
     return planned.noting(
         passed_over(
             (each, each.fault)
             for each in lost
-            if each.at > taken and is_in_time(each, wanted) and has_tags(each, wanted)
+            if each.at > snapshot_at and is_in_time(each, wanted) and has_tags(each, wanted)
             if wanted.site in (None, each.key.site) and wanted.volume_id in (None, each.key.volume_id)
             if each.volume == planned.volume or wanted.volume_name in (None, each.name)
         )
@@ -183,7 +181,7 @@ def with_lost(planned: Planned, lost: Iterable[Point]) -> Planned:
 
 
 def with_excluded(plans: Iterable[Planned], catalog: Iterable[Point], wanted: BackupSelector) -> Iterator[Planned]:
-    """Warns of newer backups of the same data that a dry run cannot see, because of --site or --standby as-is."""
+    """Warn of newer backups of the same data that a dry run cannot see, because of --site or --standby as-is."""
     lineages: dict[str, list[Point]] = defaultdict(list)
     for own in by_volume(
         it for it in catalog if not it.fault and is_in_time(it, wanted) and has_tags(it, wanted)
@@ -202,28 +200,25 @@ def with_excluded(plans: Iterable[Planned], catalog: Iterable[Point], wanted: Ba
 
 
 def quota_warning(plans: Sequence[Planned]) -> str | None:
-    """Each dry run compares only its own volume with the quota. This compares all of them together."""
+    """Return a warning if the restores together exceed the quota. Each dry run checks only its own volume."""
     found = [
         or_empty(each.restore.status.plan, Plan) for each in plans if not (each.problem or each.restore.status.standby)
     ]
     if len(found) < 2:
         return None
     quota = or_empty(found[0].quota_left, Quota)
-    for left, needed, unit in (
+    for free, needed, unit in (
         (quota.gib, sum(each.size_gib for each in found), "GiB"),
         (quota.volumes, len(found), "volumes"),
     ):
-        if left is not None and left < needed:
-            return f"the restores need {needed} {unit}, and the quota has {left} left; some wait until it is raised"
+        if free is not None and free < needed:
+            return f"the restores need {needed} {unit}, and the quota has {free} left; some wait until it is raised"
     return None
 
 
 def volumes_in(cluster: Cluster, bank: Raw, site: str | None) -> list[tuple[str, str]]:
-    """Returns site and id of each volume in the catalogue of the bank, or with a completed VolumeBackup. That may be
-    newer than the catalogue, or lost: the plan then says that its volume cannot be restored.
-
-    Raises InvalidSpec if the catalogue is not complete, as volumes would be left out unnoticed.
-    """
+    """Return the site and ID of each volume in the bank's catalog or with a completed VolumeBackup, which may be newer,
+    or lost (the plan reports that). Raises InvalidSpec if the catalog is incomplete, as volumes would be missed."""
     name, catalog = bank["metadata"]["name"], or_empty(BackupBank(bank).status.catalog, CatalogStatus)
     if not catalog.last_sync_time or catalog.pending or catalog.reason:
         raise InvalidSpec(

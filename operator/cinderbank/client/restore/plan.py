@@ -23,7 +23,7 @@ from cinderbank.restore.standby.plan import NOT_USED
 
 @dataclass(frozen=True, slots=True)
 class PlanTable:
-    """What a plan shows."""
+    """The rows, warnings and problems that the user sees of a plan."""
 
     columns: str
     rows: Sequence[Mapping[str, Any]]
@@ -43,7 +43,7 @@ class PlanTable:
         notes: Sequence[str] = (),
         problems: Mapping[str, Problem] | None = None,
     ) -> Self:
-        """Takes the warnings and problems of the plans, and adds the others."""
+        """Build the table with the warnings and problems of `plans`, plus the given `notes` and `problems`."""
         # What a planner has noted of a set or a catalog is the same for many volumes.
         shared = [it.message for it, count in Counter(it for each in plans for it in each.noted).items() if count > 1]
         own = (f"{each.label}: {text}" for each in plans for text in each.warnings if text not in shared)
@@ -61,7 +61,7 @@ class PlanTable:
 
 
 def reminders_of(plans: Sequence[Planned]) -> list[str]:
-    """A standby that is not used counts too, because it may have newer data than the bank."""
+    """Return the warnings to repeat at the end: mixed runs, skipped backups, and unused (maybe newer) standbys."""
     placed = (it for each in plans for it in or_empty(each.restore.status.placement, Placement).warnings)
     every = (*(it for each in plans for it in each.choice_warnings), *(Warned(it.reason, it.message) for it in placed))
     found = Counter(each for each in every if each.reason in (RUNS_DIFFER, PASSED_OVER, NOT_USED))
@@ -71,7 +71,7 @@ def reminders_of(plans: Sequence[Planned]) -> list[str]:
 
 
 class Earlier(Enum):
-    """The state of an earlier swap that takes the place of a new one."""
+    """The state of an earlier rollback that takes the place of a new one."""
 
     RUNNING = auto()
     COMPLETED = auto()
@@ -82,7 +82,7 @@ class Earlier(Enum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RestorePlan(PlanTable):
-    """What a request would do. A label names one restore; in a swap it is the PVC."""
+    """What a request would do. A label names one restore; in a rollback it is the PVC."""
 
     objects: Mapping[str, Raw] = field(default_factory=dict)
     """The VolumeRestores to create, by label. Empty if the problems prevent the start."""
@@ -90,11 +90,11 @@ class RestorePlan(PlanTable):
     keeps_new_volumes: bool = False
     """False for a drill or an undo."""
     pods: Sequence[str] | None = None
-    """The Pods that a swap restarts. None in other modes."""
+    """The Pods that a rollback restarts. None in other modes."""
     existing: Mapping[str, Raw] = field(default_factory=dict)
-    """The VolumeRestores of an earlier command that this one continues, by label; in a swap, by name."""
+    """The VolumeRestores of an earlier command that this one continues, by label; in a rollback, by name."""
     earlier: Earlier | None = None
-    """The state of `existing` in a swap."""
+    """The state of `existing` in a rollback."""
     completed: Sequence[Raw] = ()
     """Earlier restores that have created their PVCs."""
     requested: Mapping[str, Raw] = field(default_factory=dict)
@@ -104,7 +104,7 @@ class RestorePlan(PlanTable):
 
 
 def start_plan(cluster: Cluster, plan: RestorePlan) -> Iterator[Raw]:
-    """Creates and yields the VolumeRestores one by one, so that the caller knows which exist after an error. One with a
+    """Create and yield the VolumeRestores one by one, so that the caller knows which exist after an error. One with a
     fixed name is created only once."""
     for body in plan.objects.values():
         yield create_once(cluster, body) if "name" in body["metadata"] else cluster.create(body)

@@ -28,7 +28,7 @@ def plan_named(backend: PlanningBackend, request: RestoreRequest) -> RestorePlan
 def plan_all(
     backend: PlanningBackend, request: AllVolumesRequest, warn: Callable[[Iterable[Warned]], None]
 ) -> RestorePlan:
-    """If the user has to choose a site, tells `warn` what has changed at each, and raises InvalidSpec."""
+    """Plan a restore of a whole site. If the user must choose the site, `warn` of divergence and raise InvalidSpec."""
     try:
         volumes = backend.volumes(request.site)
     except InvalidSpec:
@@ -54,7 +54,7 @@ class ServerPlanner:
         among: Sequence[Point],
         show: Callable[[ServerSet], None],
     ) -> None:
-        """Chooses the sets, and passes each to `show`. Raises SourceGone, InvalidSpec."""
+        """Choose the sets, and pass each to `show`. Raises SourceGone, InvalidSpec."""
         self._request = request
         self._known = {each.key.backup_id for each in among if not each.unreadable}
         wanted = BackupSelector(site=request.site, tags=dict(request.tag), as_of=request.as_of)
@@ -66,7 +66,7 @@ class ServerPlanner:
                 show(found)
 
     def plan(self, backend: PlanningBackend, gaps: Sequence[Warned], *, may_lag: bool) -> RestorePlan:
-        """`gaps` and `may_lag` describe the catalog from which the sets were chosen."""
+        """Plan the restores of the sets. `gaps` and `may_lag` describe the catalog from which they were chosen."""
 
         def plan_newest(member: Member) -> Planned:
             return backend.plan({member.volume_id: _newest(backend, self._request, member.site, member.volume_id)})[0]
@@ -78,7 +78,7 @@ class ServerPlanner:
         return _plan(backend, self._request, specs, lambda plans: [self.noted(each.noting(gaps)) for each in plans])
 
     def sources(self, bank: str) -> dict[str, Raw]:
-        """Returns the spec.source of each VolumeRestore."""
+        """Return the spec.source of each VolumeRestore."""
         return {
             each.backup_id: {"bank": {"bankRef": {"name": bank}, "backupID": each.backup_id, "site": each.site}}
             for found in self._sets
@@ -86,26 +86,26 @@ class ServerPlanner:
         }
 
     def compare_with_bank(self, plan_newest: Callable[[Member], Planned]) -> None:
-        """A catalog is some minutes behind its bank. So this asks for the newest backup of one volume of each set, and
-        notes one that is not known. Raises InvalidSpec if it needs a key."""
+        """Add a warning to each set whose first volume has a newer backup in the bank than the catalog lists, as a
+        catalog lags by minutes. Raises InvalidSpec if that backup needs an encryption key."""
         for number, found in enumerate(self._sets):
             newest = plan_newest(found.members[0])
             if newest.problem and newest.problem.reason in LOCKED:
                 raise InvalidSpec(newest.problem.message, reason=newest.problem.reason)
             if (resolved := VolumeRestore(newest.dry_run).status.resolved) is None:
                 continue
-            taken, more = resolved.snapshot_at, [Warned(each.reason, each.message) for each in resolved.warnings]
-            if taken > found.snapshot_at and resolved.backup_id not in self._known:
+            snapshot_at, more = resolved.snapshot_at, [Warned(each.reason, each.message) for each in resolved.warnings]
+            if snapshot_at > found.snapshot_at and resolved.backup_id not in self._known:
                 message = (
                     f"the newer backup {resolved.backup_id} of volume {found.members[0].volume_id}, of"
-                    f" {taken.isoformat()}, is skipped: the catalog does not have it. Wait for its next sync, or use a"
+                    f" {snapshot_at.isoformat()}, is skipped: the catalog does not have it. Wait for its next sync, or use a"
                     " bank configuration file"
                 )
                 more.append(Warned(PASSED_OVER, message))
             self._sets[number] = replace(found, of_choice=(*more, *found.of_choice))
 
     def noted(self, planned: Planned) -> Planned:
-        """Adds what was skipped when the set of this restore was chosen."""
+        """Return the plan with the warnings about what was skipped when its set was chosen."""
         own = (found for found in self._sets if any(each.backup_id == planned.label for each in found.members))
         return planned.noting(each for found in own for each in found.of_choice)
 
@@ -123,8 +123,8 @@ def _plan(
     dry_runs = add_warnings(backend.plan(new)) if new else []
 
     def command(labels: Sequence[str], option: str) -> str:
-        claims = {f"claim/{each}": f"--pvc={each}" for each in request.claim}
-        return backend.suggest("restore", *(claims.get(it, it) for it in labels), *request.options(option), "--wait")
+        pvcs = {f"claim/{each}": f"--pvc={each}" for each in request.claim}
+        return backend.suggest("restore", *(pvcs.get(it, it) for it in labels), *request.options(option), "--wait")
 
     if not isinstance(request, ServerRequest):  # its sets are chosen before the dry runs
         choice = choose_backups(histories_of(dry_runs), mode_of(request))
@@ -135,11 +135,11 @@ def _plan(
 
 
 def from_dry_runs(dry_runs: Sequence[Planned], *, allow_partial: bool = False) -> RestorePlan:
-    """Without `allow_partial`, one problem prevents all restores. A refused consistency group never does."""
+    """Build a plan. Without `allow_partial`, any problem but a refused consistency group prevents all restores."""
     possible = [each for each in dry_runs if each.problem is None]
     rows = [each.row for each in possible]
-    claims = "claim" if any(row["claim"] for row in rows) else ""
-    columns = f"volume site snapshotAt backupID target {claims} type zone sizeBytes transferBytes"
+    pvcs = "claim" if any(row["claim"] for row in rows) else ""
+    columns = f"volume site snapshotAt backupID target {pvcs} type zone sizeBytes transferBytes"
     plan = RestorePlan.of(columns, rows, dry_runs)
     may_start = allow_partial or all(each.refusal for each in dry_runs if each.problem)
     objects = {each.label: each.body for each in possible} if may_start else {}
@@ -148,13 +148,12 @@ def from_dry_runs(dry_runs: Sequence[Planned], *, allow_partial: bool = False) -
 
 
 def _newest(backend: PlanningBackend, request: RestoreRequest, site: str, volume_id: str) -> Raw:
-    """Returns the spec that restores the newest matching backup of this volume."""
     source = selected(request, backend.bank_name, {"site": site, "volumeID": volume_id})
     return restore_spec(request, source, backend.credentials)
 
 
 def with_superseded(plans: Iterable[Planned], among: Iterable[Point], arguments: RestoreRequest) -> list[Planned]:
-    """Adds a warning to the plan of each volume that a restored one had replaced by --as-of, or had diverged from."""
+    """Add a warning to the plan of each volume that a restored one had replaced by --as-of, or had diverged from."""
     points = _in_time(among, arguments)
     found = superseded(points) | diverged(points)
     return [each.noting([found[each.volume]]) if each.volume in found else each for each in plans]

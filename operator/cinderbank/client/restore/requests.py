@@ -54,12 +54,12 @@ class ReserveRequest(RestoreRequest):
 
 @dataclass(kw_only=True)
 class AllPvcsRequest(ReserveRequest):
-    """--all --claims: does that for every PVC in the bank."""
+    """--all-pvcs: restores and reserves the volume of every PVC in the bank."""
 
     all_namespaces: bool = False
 
 
 def require_one_volume(labels: Collection[str], arguments: RestoreRequest) -> None:
-    """Raises InvalidSpec if an option names the one new volume, and there are several."""
+    """Raise InvalidSpec if an option names the one new volume, and there are several."""
     if len(labels) > 1 and (arguments.name or arguments.to_claim):
         raise InvalidSpec(f"--name and --to-pvc are for one volume, but this command restores {len(labels)}")

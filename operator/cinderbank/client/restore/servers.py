@@ -31,7 +31,7 @@ MOST_MANIFESTS = 10_000
 
 @dataclass(frozen=True, slots=True)
 class Member:
-    """The backup of one volume of a server."""
+    """The backup of one volume of a server. `metadata` is that of the volume."""
 
     site: str
     backup_id: str
@@ -41,7 +41,6 @@ class Member:
     server: Server
     damaged: bool = False
     metadata: Mapping[str, str] = field(default_factory=dict)
-    """Of the volume."""
     bootable: bool = True
     fingerprint: str = ""
 
@@ -58,7 +57,7 @@ class ServerSet:
     """In the order of the server's volumes, without damaged ones."""
     missing: tuple[AttachedVolume, ...]
     of_choice: tuple[Warned, ...] = ()
-    """What was passed over when this set was chosen."""
+    """The warnings about what was skipped when this set was chosen."""
     lineage: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
     """The metadata of each volume that has a backup in this set, even a damaged one."""
 
@@ -92,14 +91,14 @@ def choose(
     incomplete: bool = False,
     among: Sequence[Point] = (),
 ) -> tuple[ServerSet, list[str]]:
-    """Returns the newest complete set of the server with this name or id, and warnings. With `incomplete` the newest
+    """Return the newest complete set of the server with this name or id, and warnings. With `incomplete` the newest
     set, whatever it lacks. Of `wanted` it uses site, tags and as_of. `among` are all backups, also those without a
     server. Raises SourceGone, InvalidSpec, also if a key would open a newer backup."""
     among = [each for each in among if wanted.site in (None, each.key.site) and selector.is_in_time(each, wanted)]
-    fitting = (
+    matching = (
         each for each in members if wanted.site in (None, each.site) and wanted.tags.items() <= each.tags.items()
     )
-    sets = [each for each in _sets(fitting) if wanted.as_of is None or each.snapshot_at <= wanted.as_of]
+    sets = [each for each in _sets(matching) if wanted.as_of is None or each.snapshot_at <= wanted.as_of]
     servers = {
         (each.site, each.server.id) for each in sets if name == each.server.name or name.lower() == each.server.id
     }
@@ -114,36 +113,36 @@ def choose(
             or f"no backup of a server {name!r} matches; servers with a matching backup: {others}"
         )
     sets.sort(key=lambda each: each.snapshot_at, reverse=True)
-    of: dict[tuple[str, str], list[ServerSet]] = defaultdict(list)
+    sets_of: dict[tuple[str, str], list[ServerSet]] = defaultdict(list)
     for each in sets:
-        of[each.site, each.server.id].append(each)
-    line = name_resolution.joined(_holder(of[each]) for each in sorted(servers))
+        sets_of[each.site, each.server.id].append(each)
+    related = name_resolution.joined(_holder(sets_of[each]) for each in sorted(servers))
     # A server that was renamed leaves the name to a related one that has it now.
-    bearers = [each for each in line if of[each.site, each.id][0].server.name == name]
-    line = [
-        each for each in line if each in bearers or not any(name_resolution.are_related(each, it) for it in bearers)
+    bearers = [each for each in related if sets_of[each.site, each.id][0].server.name == name]
+    related = [
+        each for each in related if each in bearers or not any(name_resolution.are_related(each, it) for it in bearers)
     ]
-    servers = {(each.site, each.id) for each in line}
-    left, tried = list(line), list[ServerSet]()
-    while holder := name_resolution.current(left):
-        own = of[holder.site, holder.id]
+    servers = {(each.site, each.id) for each in related}
+    remaining, tried = list(related), list[ServerSet]()
+    while namesake := name_resolution.current(remaining):
+        own = sets_of[namesake.site, namesake.id]
         if found := _choose_set(own, Mode.MIXED if incomplete else Mode.GROUPS):
             newer = [it for it in sets if (it.site, it.server.id) in servers and it.snapshot_at > found.snapshot_at]
             warnings = selector.bounded(
                 (
-                    *selector.followed(holder, left, "server"),
-                    *_successors(holder, [own for key, own in of.items() if key not in servers]),
+                    *selector.followed(namesake, remaining, "server"),
+                    *_successors(namesake, [own for key, own in sets_of.items() if key not in servers]),
                     *(_passed_set(each, found) for each in newer),
                     *_passed_backups(found, newer, among, wanted),
                 )
             )
             return replace(found, of_choice=warnings), [*(each.message for each in warnings), *found.warnings()]
         tried += own
-        left = [each for each in left if name_resolution.are_related(holder, each)]
+        remaining = [each for each in remaining if name_resolution.are_related(namesake, each)]
     if not tried:
         listed = ", ".join(f"{server_id} at {site}" for site, server_id in sorted(servers)[:20])
         message = f"several servers are called {name!r}; give its id or --site: {listed}"
-        rivals = name_resolution.not_replaced(line)
+        rivals = name_resolution.not_replaced(related)
         if rivals[1:] and all(name_resolution.are_related(rivals[0], each) for each in rivals[1:]):
             message += (
                 f". {divergence.described(rivals, 'server')}. Choose with {divergence.options(rivals) or 'an id'}"
@@ -155,7 +154,7 @@ def choose(
 
 
 def _choose_set(sets: Sequence[ServerSet], mode: Mode) -> ServerSet | None:
-    """The server counts as one volume, whose backups are its sets. It may go back any number of runs."""
+    """Choose a set by treating the server as one volume whose backups are its sets. Any run may be chosen."""
     history = {}
     for each in (it for it in sets if it.members):
         run, name = each.server.set_id, each.server.id
@@ -166,7 +165,7 @@ def _choose_set(sets: Sequence[ServerSet], mode: Mode) -> ServerSet | None:
 
 
 def _single_backups(name: str, among: Iterable[Point], wanted: BackupSelector) -> str:
-    """Names the newest good backup of each volume that the server had, for one that has no set. Empty if there is none."""
+    """Return a message with the newest good backup of each volume of a server that has no set, or "" if none."""
     ours = (each for each in among if name in (each.tags.get(SERVER_NAME_TAG), each.tags.get(SERVER_ID_TAG)))
     volumes = selector.by_volume(each for each in ours if not each.problem and selector.has_tags(each, wanted))
     newest = [own[0] for own in volumes.values()][:20]
@@ -183,7 +182,7 @@ def _single_backups(name: str, among: Iterable[Point], wanted: BackupSelector) -
 
 
 def _holder(own: Sequence[ServerSet]) -> name_resolution.Holder:
-    """The server of these sets, which are the newest first. The oldest shows what it was created from."""
+    """Describe a server for name resolution from its sets, newest first. The oldest shows what it was created from."""
     first = own[-1]
     found = name_resolution.holder_of(first.site, first.server.id, [each.snapshot_at for each in own], first.lineage)
     origins = {origin_of(*volume) for each in own for volume in each.lineage.items()}
@@ -198,13 +197,13 @@ def _holder(own: Sequence[ServerSet]) -> name_resolution.Holder:
     return replace(found, origins=frozenset(origins), owners=tuple(owners), states=tuple(states))
 
 
-def _successors(holder: name_resolution.Holder, others: Iterable[Sequence[ServerSet]]) -> Iterator[Warned]:
+def _successors(namesake: name_resolution.Holder, others: Iterable[Sequence[ServerSet]]) -> Iterator[Warned]:
     for own in others:
         other = _holder(own)
-        if name_resolution.have_diverged(other, holder):
-            text = divergence.described(name_resolution.joined((holder, other)), "server")
+        if name_resolution.have_diverged(other, namesake):
+            text = divergence.described(name_resolution.joined((namesake, other)), "server")
             yield Warned(selector.DIVERGED, f"server {own[0].server.name!r} descends from the same data. {text}")
-        elif name_resolution.succeeds(other, holder):
+        elif name_resolution.succeeds(other, namesake):
             yield Warned(
                 selector.VOLUME_SUPERSEDED,
                 f"server {own[0].server.name!r} ({own[0].server.id} at {own[0].site}) has volumes that were restored"
@@ -216,14 +215,14 @@ def _passed_set(newer: ServerSet, found: ServerSet) -> Warned:
     replaced = (
         f"server {found.server.id} has replaced {newer.server.id}, with a set of {newer.snapshot_at:%Y-%m-%d %H:%M:%S}Z"
     )
-    why = f"{newer.gap}; --allow-incomplete selects it" if newer.missing else replaced
-    return Warned(selector.PASSED_OVER, f"this is not its newest set: {why}")
+    reason = f"{newer.gap}; --allow-incomplete selects it" if newer.missing else replaced
+    return Warned(selector.PASSED_OVER, f"this is not its newest set: {reason}")
 
 
 def _passed_backups(
     found: ServerSet, newer: Sequence[ServerSet], among: Sequence[Point], wanted: BackupSelector
 ) -> list[Warned]:
-    """Warns of newer backups that are in none of these sets: those of the server's volumes, and unreadable ones of
+    """Warn of newer backups that are in none of these sets: those of the server's volumes, and unreadable ones of
     unknown volumes. Raises InvalidSpec if a key would open one."""
     sets = (found, *newer)
     ours = {(each.site, it.volume_id) for each in sets for it in each.server.volumes if not it.excluded}
@@ -236,16 +235,16 @@ def _passed_backups(
         if (each.key.site, each.metadata.get(RESTORED_FROM)) in ours
         and each.tags.get(SERVER_NAME_TAG) == found.server.name
     }
-    told, known = {it.backup_id for each in sets for it in each.members}, selector.by_volume(among)
-    passed = [
+    in_sets, readable = {it.backup_id for each in sets for it in each.members}, selector.by_volume(among)
+    skipped = [
         each
         for each in among
-        if each.at > found.snapshot_at and each.key.backup_id not in told
-        if (each.volume in ours or each.volume not in known) and (each.unreadable or selector.has_tags(each, wanted))
+        if each.at > found.snapshot_at and each.key.backup_id not in in_sets
+        if (each.volume in ours or each.volume not in readable) and (each.unreadable or selector.has_tags(each, wanted))
     ]
-    if locked := max((each for each in passed if each.is_locked), key=lambda each: each.rank, default=None):
+    if locked := max((each for each in skipped if each.is_locked), key=lambda each: each.rank, default=None):
         raise selector.needs_key(locked, f"give --as-of {found.snapshot_at.isoformat()}")
-    return selector.passed_over((each, each.problem or "it is not part of a set of this server") for each in passed)
+    return selector.passed_over((each, each.problem or "it is not part of a set of this server") for each in skipped)
 
 
 def _sets(members: Iterable[Member]) -> Iterator[ServerSet]:
@@ -269,7 +268,6 @@ def _sets(members: Iterable[Member]) -> Iterator[ServerSet]:
 
 
 def members_of(listed: Iterable[from_bank.BackupRow]) -> list[Member]:
-    """The readable backups that describe a server."""
     return [
         Member(*point.key, point.at, point.tags, server, bool(point.fault), point.metadata, bootable, point.fingerprint)
         for point, server, bootable in listed

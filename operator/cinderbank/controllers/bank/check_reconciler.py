@@ -38,7 +38,7 @@ class CheckReconciler:
         self._context = context
 
     def reconcile(self, key: Key, raw: Raw) -> float | None:
-        """Runs one tick; returns the seconds until the next one. Raises InvalidSpec if the status cannot be read."""
+        """Reconcile once, and return the seconds until the next call. Raises InvalidSpec for an unreadable status."""
         before = BankCheckStatus.read(raw.get("status"), "status")
         if "deletionTimestamp" in raw["metadata"] or before.phase in ("Completed", "Failed"):
             self._context.checks.forget(key)
@@ -72,8 +72,8 @@ class CheckReconciler:
         now = self._now()
         if before.next_try_time and (seconds := seconds_left(before.next_try_time, now, LONGEST_RETRY)):
             return seconds
-        given = (before.seed, spec.seed, seed_of(raw["metadata"]["uid"]))
-        seed = next(each for each in given if each is not None)
+        seeds = (before.seed, spec.seed, seed_of(raw["metadata"]["uid"]))
+        seed = next(each for each in seeds if each is not None)
         try:
             checks.start(spec.to_request(seed))
         except CinderbankError as error:
@@ -102,21 +102,20 @@ class CheckReconciler:
             checks.forget()
             self._context.events.say(raw, failed.reason, failed.message, warning=True)
             return None
-        tried_at = before.next_try_time
-        if tried_at is not None and not seconds_left(tried_at, now, LONGEST_RETRY):
+        retry_at = before.next_try_time
+        if retry_at is not None and not seconds_left(retry_at, now, LONGEST_RETRY):
             return self._start(raw, before, spec, checks)
-        if tried_at is None:
+        if retry_at is None:
             pause = timedelta(seconds=FIRST_RETRY_SECONDS * 2 ** min(before.attempts or 1, 8))
-            tried_at = now + min(LONGEST_RETRY, pause)
+            retry_at = now + min(LONGEST_RETRY, pause)
         conditions = blocked(Retryable(failed.message, reason=failed.reason))
         if failed.reason == NOT_STARTED:
             conditions = stalled(failed.reason, failed.message)
-        self._write(raw, before, "Pending", conditions, next_try_time=tried_at, last_error=error_of(failed, now))
-        return (tried_at - now).total_seconds()
+        self._write(raw, before, "Pending", conditions, next_try_time=retry_at, last_error=error_of(failed, now))
+        return (retry_at - now).total_seconds()
 
     def _blocked(self, raw: Raw, before: BankCheckStatus, error: CinderbankError) -> float:
-        """Reports that the bank cannot be opened. The check starts by itself once the Secret or the BackupBank is
-        corrected."""
+        """Report that the bank cannot be opened, and return the retry delay: its Secret or spec may yet be fixed."""
         self._context.metrics.error(error.reason)
         phase = "Running" if before.phase == "Running" else "Pending"
         self._write(raw, before, phase, blocked(error))
@@ -131,28 +130,28 @@ class CheckReconciler:
         before: BankCheckStatus,
         phase: str,
         conditions: Sequence[facts.Condition],
-        seen: CheckProgress | None = None,
+        progress: CheckProgress | None = None,
         **changes: Any,
     ) -> None:
-        """Writes the status with these changes. Without `seen` the last progress stays."""
+        """Write the status with these changes. Without `progress`, keep the last progress."""
         update = {
             "observed_generation": raw["metadata"].get("generation", 0),
             "phase": phase,
             "conditions": merged(raw, conditions, self._context.clock.now()),
-            "progress": progress_of(seen) or before.progress,
-            "damaged": damaged_of(seen) or before.damaged,
+            "progress": progress_of(progress) or before.progress,
+            "damaged": damaged_of(progress) or before.damaged,
         }
         self._context.writer.write_if_worth_it(raw, before.model_copy(update={**update, **changes}).dump())
 
 
-def _working(before: BankCheckStatus, is_waiting: bool, why: str = "") -> Sequence[facts.Condition]:
-    """The conditions of a check that has a job. Once a Pod has not started in time, it is Stalled until one does."""
-    last = before.last_error
-    if (is_waiting or why) and last is not None and last.reason == NOT_STARTED:
-        return stalled(NOT_STARTED, why or last.message)
-    return reconciling(NOT_STARTED, why) if why else WORKING
+def _working(before: BankCheckStatus, is_waiting: bool, obstacle: str = "") -> Sequence[facts.Condition]:
+    """Return the conditions of a check that has a job. If a Pod did not start in time, it is Stalled until one does."""
+    last_error = before.last_error
+    if (is_waiting or obstacle) and last_error is not None and last_error.reason == NOT_STARTED:
+        return stalled(NOT_STARTED, obstacle or last_error.message)
+    return reconciling(NOT_STARTED, obstacle) if obstacle else WORKING
 
 
 def seed_of(uid: str) -> int:
-    """Derives a seed from the uid of an object: it stays the same after a restart and differs between objects."""
+    """Derive a seed that stays the same after a restart and differs between objects."""
     return int.from_bytes(blake2b(uid.encode(), digest_size=4).digest(), "little")

@@ -34,24 +34,23 @@ from cinderbank.transfer.copy import refuse_wrong_pair
 log = logging.getLogger(__name__)
 
 
-# Compares a bank with the bank that gets its copies: finds missing copies, and copies that can be deleted.
+# The comparison of the two banks finds missing copies, and copies that can be deleted.
 #
-# | in the first bank | in the other bank |
+# | in the source bank | in the target bank |
 # |---|---|
-# | a backup | it has a copy, or misses one |
+# | a backup | it has a copy, or needs one |
 # | a tombstone older than KEPT_AFTER_DELETION | the copy is deleted, unless a backup of its volume has no copy yet |
 # | nothing | the copy stays |
 #
 # Only the content of the two banks matters, so a restart loses nothing.
 
 KEPT_AFTER_DELETION = timedelta(days=7)
-"""Copies are kept this long after their backup was deleted: time to notice a mistake or an attack. Must be shorter than
-the lifetime of a tombstone (30 days)."""
+"""Time to notice a mistake or an attack. Must be shorter than the lifetime of a tombstone (30 days)."""
 
 
 @dataclass(frozen=True, slots=True)
 class Unwanted:
-    """A copy whose backup was deleted in the first bank."""
+    """A copy whose backup was deleted in the source bank more than `KEPT_AFTER_DELETION` ago."""
 
     backup_id: BackupId
     copy_id: BackupId
@@ -60,78 +59,77 @@ class Unwanted:
 def compare(
     source: StoredBank, target: StoredBank, encrypted: set[BackupId], *, allow_plain: bool
 ) -> tuple[list[SealKey], list[Unwanted]]:
-    """Compares the backups that the site of `source` has in both banks. Returns those without a copy, newest first, and
-    the copies that can be deleted.
+    """Return the backups of the source's site that lack an intact copy, newest first, and the expired copies.
 
-    In a bank with a key an unencrypted backup does not count as a copy, because anybody who can write to the bucket may
-    have put it there. It only counts if the bank accepts plain backups and `allow_plain` is true. `encrypted` remembers
-    the encrypted copies, so that each of their seals is read only once.
+    In an encrypted target, an unencrypted backup counts as a copy only if the bank accepts plain backups and
+    `allow_plain` is true, because anybody who can write to the bucket may have put it there. `encrypted` caches the ids
+    of encrypted copies, so that their commit records are read only once.
     """
     site = source.site
-    first, other = source.within(LOOK_SECONDS), target.within(LOOK_SECONDS)
+    source_store, target_store = source.within(LOOK_SECONDS), target.within(LOOK_SECONDS)
     keys = target.keys
     counts_plain = keys is None or (allow_plain and keys.accepts_plain)
     copies = {
         key.backup_id: key.volume_id
-        for key in _backups(other, site, (SEAL_OK,))
-        if counts_plain or _is_encrypted(other, key, encrypted)
+        for key in _backups(target_store, site, (SEAL_OK,))
+        if counts_plain or _is_encrypted(target_store, key, encrypted)
     }
-    whole = copies.keys() - _damaged(other, site)
+    intact = copies.keys() - _damaged(target_store, site)
     missing = [
         key
-        for key in _backups(first, site, (SEAL_OK, state.SEAL_DAMAGED))
-        if not any(each in whole for each in copy_ids(key.backup_id))
+        for key in _backups(source_store, site, (SEAL_OK, state.SEAL_DAMAGED))
+        if not any(each in intact for each in copy_ids(key.backup_id))
     ]
     incomplete = {key.volume_id for key in missing}
     now = source.now()
-    unwanted = [
+    expired = [
         Unwanted(backup_id, copy_id)
-        for backup_id, deleted_at in state.tombs(first, site)
+        for backup_id, deleted_at in state.tombs(source_store, site)
         if is_older(deleted_at, KEPT_AFTER_DELETION, now)
         for copy_id in copy_ids(backup_id)
         if copy_id in copies and copies[copy_id] not in incomplete
     ]
-    return missing[::-1], unwanted
+    return missing[::-1], expired
 
 
 def _damaged(store: ObjectStore, site: str) -> set[BackupId]:
-    """Returns the backups of a site that are known to be damaged: such a copy is made again, under its next id."""
+    """Return the backups of a site that are known to be damaged. A damaged copy is made again under its next id."""
     damage = damage_reports.known_damage(store, here=site, skips_unreadable=True)
     return {each.backup_id for each in damage.backups if each.site == site}
 
 
 def _backups(store: ObjectStore, site: str, states: Container[str]) -> Iterator[SealKey]:
-    """Yields backups whose seal is in one of these states, oldest first. Seals in state VOID have no second copy."""
-    second = layout.second(layout.folder(site, "seals"))
-    twice = {layout.first(row.key) for row in store.list_keys(second)}
+    """Yield the backups whose commit record is in `states` or has a duplicate (VOID ones have none), oldest first."""
+    duplicates_folder = layout.second(layout.folder(site, "seals"))
+    duplicated = {layout.first(row.key) for row in store.list_keys(duplicates_folder)}
     for key in sealed_keys(store, Filter(site)):
         name = layout.seal(*key)
-        if name in twice or state.seal_state(store, key) in states:
+        if name in duplicated or state.seal_state(store, key) in states:
             yield key
 
 
-def _is_encrypted(store: ObjectStore, key: SealKey, known: set[BackupId]) -> bool:
-    if key.backup_id not in known:
+def _is_encrypted(store: ObjectStore, key: SealKey, encrypted_ids: set[BackupId]) -> bool:
+    if key.backup_id not in encrypted_ids:
         try:
-            sealed = state.read_seal(store, *key)
+            commit = state.read_seal(store, *key)
         except DataCorrupt:
             return False
-        if sealed is None or not sealed.seal.encrypted:
+        if commit is None or not commit.seal.encrypted:
             return False
-        known.add(key.backup_id)
+        encrypted_ids.add(key.backup_id)
     return True
 
 
 def transfer_of(source: StoredBank, target: StoredBank, key: SealKey, *, allow_plain: bool) -> CopyTransfer | None:
-    """Returns the transfer that creates this copy; None if the backup has been deleted since."""
-    sealed = state.committed(source.store, *key)
-    if sealed is None:
+    """Return the transfer that copies a backup under its first usable id; None if the backup has been deleted."""
+    commit = state.committed(source.store, *key)
+    if commit is None:
         return None
     damaged = _damaged(target.within(LOOK_SECONDS), key.site)
     for copy_id in copy_ids(key.backup_id):
-        seal = state.seal_state(target.store, SealKey(key.site, copy_id, key.volume_id))
-        if seal != SEAL_VOID and copy_id not in damaged and not state.has_tomb(target.store, key.site, copy_id):
-            size_bytes = sealed.seal.size_bytes
+        commit_state = state.seal_state(target.store, SealKey(key.site, copy_id, key.volume_id))
+        if commit_state != SEAL_VOID and copy_id not in damaged and not state.has_tomb(target.store, key.site, copy_id):
+            size_bytes = commit.seal.size_bytes
             return CopyTransfer(*key.session, copy_id, size_bytes, allow_plain)
     raise SourceGone(
         f"the bank at {target.store.where()} has lost {MOST_IDS} copies of backup {key.backup_id}: find out what"
@@ -141,31 +139,26 @@ def transfer_of(source: StoredBank, target: StoredBank, key: SealKey, *, allow_p
 
 
 def delete_copy(source: StoredBank, target: StoredBank, copy: Unwanted) -> bool:
-    """Deletes a copy if the tombstone says that a user deleted its backup. Returns False if it must be called again."""
+    """Delete a copy if the tombstone shows that a user deleted its backup. Return False if another call is needed."""
     try:
-        tomb = state.read_tomb(source.store, source.site, copy.backup_id)
-        if tomb is None or tomb.volume_id is None or tomb.cause not in (Cause.DELETING, Cause.DELETED):
+        tombstone = state.read_tomb(source.store, source.site, copy.backup_id)
+        if tombstone is None or tombstone.volume_id is None or tombstone.cause not in (Cause.DELETING, Cause.DELETED):
             return True
-        # Version 0.1.0 also wrote a tombstone for a lost seal. Maintenance may have given that a cause since.
-        if state.was_voided(source.store, SealKey(source.site, copy.backup_id, tomb.volume_id)):
+        # Version 0.1.0 also wrote a tombstone for a lost commit record. Maintenance may have added a cause since.
+        if state.was_voided(source.store, SealKey(source.site, copy.backup_id, tombstone.volume_id)):
             return True
     except DataCorrupt:
         return True
     return target.delete(source.site, copy.copy_id)
 
 
-# The reconciler of spec.copyTo.
-#
-# It runs after the reconciler of the BackupBank. It makes one copy at a time, the newest backup first. It finds missing
-# copies by comparing both banks, so a restart loses only the delays after failures.
-
 COMPARE_EVERY = timedelta(minutes=5)
 RETRIES = BackoffCurve(10, 600)
-"""Delay of all copies after an error that may go away by itself, such as a bank that does not answer."""
+"""Delay of all copies after a transient error, such as a bank that does not respond."""
 STALLS = BackoffCurve(300, 6 * 3600)
 """Delay of a single copy after an error that a human must fix, such as a damaged backup. Other copies continue."""
 LONGEST_STALL = timedelta(hours=8)
-"""The longest delay of `STALLS` with its random part. A later time was written while the clock was wrong."""
+"""The longest delay of `STALL_BACKOFF`, with jitter. A later time was written while the clock was wrong."""
 
 OPENING, STARTING, COPYING = "opening", "starting", "copying"
 """Keys of failures that do not concern a single backup."""
@@ -173,8 +166,6 @@ OPENING, STARTING, COPYING = "opening", "starting", "copying"
 
 @dataclass(frozen=True, slots=True)
 class _Pair:
-    """Both banks, and the transfer from one to the other."""
-
     source: StoredBank
     target: StoredBank
     transfers: Transfers
@@ -182,7 +173,7 @@ class _Pair:
 
 @dataclass(frozen=True, slots=True)
 class _Failure:
-    """The last failures in a row, and the time until which to wait."""
+    """The last of `tries` consecutive failures, and the time until which to wait."""
 
     tries: int
     until: datetime
@@ -192,8 +183,6 @@ class _Failure:
 
 @dataclass(slots=True)
 class _Progress:
-    """What is known about the copies of one bank."""
-
     copy_to: CopyTo
     compared_at: datetime | None = None
     missing: list[SealKey] = field(default_factory=list)
@@ -201,7 +190,6 @@ class _Progress:
     current: SealKey | None = None
     copied_at: datetime | None = None
     encrypted: set[BackupId] = field(default_factory=set)
-    """Copies that are known to be encrypted."""
     failures: dict[str, _Failure] = field(default_factory=dict)
     """Failures by backup id, OPENING, STARTING or COPYING."""
 
@@ -210,7 +198,7 @@ class _Progress:
         return self.copy_to.plain_copy is PlainCopy.ALLOWED
 
     def compare(self, pair: _Pair, now: datetime) -> None:
-        """Compares both banks, and drops failures that are obsolete."""
+        """Compare both banks, and drop obsolete failures."""
         self.missing, self.unwanted = compare(pair.source, pair.target, self.encrypted, allow_plain=self.allow_plain)
         self.compared_at = now
         still_open: set[str] = {key.backup_id for key in self.missing}
@@ -220,7 +208,7 @@ class _Progress:
         self.failures = {key: each for key, each in self.failures.items() if key in still_open}
 
     def fail(self, key: str, error: CinderbankError | JobFailed, now: datetime) -> float:
-        """Stores a failure; returns the seconds until the next try."""
+        """Record a failure, and return the seconds until the next try."""
         retryable = error.retryable if isinstance(error, JobFailed) else isinstance(error, Retryable)
         before = self.failures.pop(key, None)
         tries = 1 if before is None else before.tries + 1
@@ -237,7 +225,8 @@ class _Progress:
 
 
 class CopyReconciler:
-    """Reconciles the copies of a BackupBank. `reconcile_bank` reconciles the BackupBank itself and is called first."""
+    """Reconciles spec.copyTo after `reconcile_bank` has reconciled the BackupBank itself. Makes one copy at a time,
+    newest backup first. Missing copies are found by comparison, so a restart loses only the back-off delays."""
 
     def __init__(self, context: Context, reconcile_bank: Callable[[Key, Raw], float | None]) -> None:
         self._context = context
@@ -245,7 +234,7 @@ class CopyReconciler:
         self._progress: dict[str, _Progress] = {}
 
     def reconcile(self, key: Key, raw: Raw) -> float | None:
-        """Runs one tick; returns the seconds until the next one. Raises what `reconcile_bank` raises."""
+        """Reconcile once, and return the seconds until the next call. Raises what `reconcile_bank` raises."""
         seconds = self._reconcile_bank(key, raw)
         if not ((raw.get("spec") or {}).get("copyTo") or (raw.get("status") or {}).get("copies")):
             return seconds
@@ -253,11 +242,11 @@ class CopyReconciler:
         found = find_object(self._context.api, key)
         if found is None or "deletionTimestamp" in found["metadata"]:
             return seconds
-        copies = self._reconcile_copies(key, found)
-        return min((each for each in (seconds, copies) if each is not None), default=None)
+        copy_seconds = self._reconcile_copies(key, found)
+        return min((each for each in (seconds, copy_seconds) if each is not None), default=None)
 
     def forget(self, key: Key) -> None:
-        """Frees what is stored about a BackupBank that is gone or has no spec.copyTo any more."""
+        """Drop the state and the job of a BackupBank that is gone or whose spec.copyTo has changed."""
         if self._progress.pop(key.uid, None) is not None:
             self._context.transfers.forget(key)
 
@@ -269,11 +258,11 @@ class CopyReconciler:
             self.forget(key)
             progress = None
         if copy_to is None:
-            self._context.transfers.forget(key)  # the operator before this one may have started a copy
+            self._context.transfers.forget(key)  # the previous operator process may have started a copy
             self._write(raw, status, None)
             return None
         if not is_served(status):
-            return None  # its condition Ready says why
+            return None  # the Ready condition of the bank reports why
         progress = progress or self._progress.setdefault(key.uid, _Progress(copy_to))
         try:
             pair = self._open(key, copy_to.name)
@@ -287,16 +276,16 @@ class CopyReconciler:
         return seconds
 
     def _open(self, key: Key, target: str) -> _Pair:
-        """Opens both banks. Raises CinderbankError if one cannot be used, or if the copies would return to the first
-        bank: a deleted backup would then be created again from its copy."""
-        name, seen = target, {key.name}
-        while name and name not in seen:
-            seen.add(name)
+        """Open both banks. Raises CinderbankError if one is unusable, or if spec.copyTo forms a cycle: a deleted backup
+        would then be created again from its copy."""
+        name, visited = target, {key.name}
+        while name and name not in visited:
+            visited.add(name)
             raw = self._context.api.get(object_path(BACKUP_BANK, key.namespace, name)) or {}
             name = ((raw.get("spec") or {}).get("copyTo") or {}).get("name", "")
         if name == key.name:
             raise InvalidSpec(
-                f"spec.copyTo of {' and '.join(sorted(seen))} leads back to {name}: remove one of them",
+                f"spec.copyTo of {' and '.join(sorted(visited))} leads back to {name}: remove one of them",
                 reason="CopyInCircle",
             )
         first, other = (self._context.open_bank(key.namespace, each) for each in (key.name, target))
@@ -304,7 +293,7 @@ class CopyReconciler:
         return _Pair(first.bank, other.bank, transfers)
 
     def _step(self, progress: _Progress, pair: _Pair) -> float:
-        """Handles the end of a copy, and starts the next one."""
+        """Handle the end of a copy, start the next one, and return the seconds until the next call."""
         now = self._context.clock.now()
         if self._is_running(progress, pair, now):
             return POLL_SECONDS
@@ -319,35 +308,36 @@ class CopyReconciler:
             return progress.fail(COPYING, error, now)
 
     def _is_running(self, progress: _Progress, pair: _Pair, now: datetime) -> bool:
-        facts, current = pair.transfers.observe(), progress.current
+        """Return True while the copy job runs and progresses. Otherwise release the job and record its result."""
+        job, current = pair.transfers.observe(), progress.current
         progress.failures.pop(STARTING, None)
-        if isinstance(facts, JobRunning):
-            if why := not_started(facts):
-                progress.failures[STARTING] = _Failure(1, now, NOT_STARTED, why)
-            patience = Timeouts().no_progress
-            if facts.moved_at is None or now - facts.moved_at < patience:
+        if isinstance(job, JobRunning):
+            if obstacle := not_started(job):
+                progress.failures[STARTING] = _Failure(1, now, NOT_STARTED, obstacle)
+            timeout = Timeouts().no_progress
+            if job.moved_at is None or now - job.moved_at < timeout:
                 return True
-            facts = JobFailed("NoProgress", f"no data was transferred for {patience}", retryable=True)
-        if isinstance(facts, JobAbsent):
+            job = JobFailed("NoProgress", f"no data was transferred for {timeout}", retryable=True)
+        if isinstance(job, JobAbsent):
             return False
         pair.transfers.forget()
-        if current is None:  # started by the operator before this one
+        if current is None:  # started by the previous operator process
             return False
         progress.current = None
-        if isinstance(facts, TransferSucceeded):
+        if isinstance(job, TransferSucceeded):
             log.info("backup %s was copied to bank %s", current.backup_id, progress.copy_to.name)
             progress.copied_at = now.replace(microsecond=0)
             progress.missing.remove(current)
             progress.failures.pop(current.backup_id, None)
             progress.failures.pop(COPYING, None)
         else:
-            log.warning("backup %s was not copied: %s", current.backup_id, facts.message)
-            progress.fail(COPYING if facts.retryable else current.backup_id, facts, now)
+            log.warning("backup %s was not copied: %s", current.backup_id, job.message)
+            progress.fail(COPYING if job.retryable else current.backup_id, job, now)
             progress.compared_at = None  # the backup may have been deleted in the meantime
         return False
 
     def _next(self, progress: _Progress, pair: _Pair, now: datetime) -> float:
-        """Starts the next copy; if there is none to start, deletes one that is no longer wanted."""
+        """Start the next copy, or else delete an expired one. Return the seconds until the next call."""
         for key in [k for k in progress.missing if not progress.pause_seconds(k.backup_id, now)]:
             try:
                 transfer = transfer_of(pair.source, pair.target, key, allow_plain=progress.allow_plain)
@@ -357,7 +347,7 @@ class CopyReconciler:
                 pair.transfers.start(transfer)
             except CinderbankError as error:
                 if error.reason == NO_TRANSFER_SLOT:
-                    return POLL_SECONDS  # a free slot triggers a tick of the bank
+                    return POLL_SECONDS  # a free slot wakes the BackupBank
                 if isinstance(error, Retryable):
                     raise
                 progress.fail(key.backup_id, error, now)
@@ -371,7 +361,7 @@ class CopyReconciler:
         return max(NEXT_SECONDS, progress.seconds_to_comparison(now))
 
     def _delete(self, progress: _Progress, pair: _Pair, copy: Unwanted, now: datetime) -> None:
-        """Deletes a copy. A bank that cannot delete must not hold up new copies."""
+        """Delete a copy. Errors are only recorded, so that a bank that cannot delete still gets new copies."""
         try:
             if delete_copy(pair.source, pair.target, copy):
                 log.info("copy %s of a deleted backup was deleted", copy.copy_id)

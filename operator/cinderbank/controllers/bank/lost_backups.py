@@ -2,13 +2,13 @@
 
 | the bank | status.loss.reason |
 |---|---|
-| its place is empty, or holds another bank | BankGone |
-| has no seal of the backup, or has its tombstone | BackupGone |
+| its location is empty, or holds another bank | BankGone |
+| has no commit record of the backup, or has its tombstone | BackupGone |
 | has a report that it is damaged; or has it again, but not all of its data | BackupDamaged |
 | cannot be read, or is opened with spec.at | stays as it is |
 
 The inventory is compared with a listing of the bank, so a VolumeBackup that agrees with it costs no request. Both may
-be out of date: they only choose the backups about which the bank is asked.
+be out of date: they only choose the backups that are looked up in the bank.
 """
 
 from __future__ import annotations
@@ -45,20 +45,18 @@ MAX_QUOTED_CHARACTERS = 700
 
 @dataclass(frozen=True, slots=True)
 class _Backup:
-    """A VolumeBackup as the inventory knows it."""
-
     key: Key
     session: SessionRef
     reason: str
-    """That of its status.loss; empty without one."""
+    """Empty if the VolumeBackup has no status.loss."""
 
 
 @dataclass(slots=True)
 class _Round:
-    """One comparison of a bank with its VolumeBackups. It works in slices, as the catalogue does."""
+    """One comparison of a bank with its VolumeBackups. It runs in time-limited slices, like the catalog sync."""
 
     basis: tuple[int, str, str]
-    """The generation of the BackupBank, why its bank is gone, and the request for a sync. A change begins a new round."""
+    """The BackupBank's generation, why its bank is gone, and the sync request. A change starts a new comparison."""
     next_at: datetime
     doubted: deque[_Backup] = field(default_factory=deque)
     damaged: Set[SessionRef] = frozenset()
@@ -75,31 +73,31 @@ class LostBackups:
         self._rounds.pop(key.uid, None)
 
     def follow(self, key: Key, generation: int, interval: timedelta, why_gone: str = "", request: str = "") -> float:
-        """Runs a slice if one is due, and returns the seconds until the next one. `why_gone` is the message of a
-        validation that has found no bank, or another one. Raises no CinderbankError."""
-        now, basis = self._context.clock.now(), (generation, why_gone, request)
-        known = self._rounds.get(key.uid)
-        if known is None or known.basis != basis:
-            known = self._rounds[key.uid] = _Round(basis, now)
+        """Run a slice of the comparison if one is due, and return the seconds until the next. `why_gone` is the message
+        of a validation that found no bank, or another one. A new sync `request` restarts. Raises no CinderbankError."""
+        now, inputs = self._context.clock.now(), (generation, why_gone, request)
+        comparison = self._rounds.get(key.uid)
+        if comparison is None or comparison.basis != inputs:
+            comparison = self._rounds[key.uid] = _Round(inputs, now)
         try:
-            if not known.doubted and not seconds_left(known.next_at, now, interval):
-                # Before the bank is listed: a backup that is committed in between would look gone.
+            if not comparison.doubted and not seconds_left(comparison.next_at, now, interval):
+                # Read these before listing the bank, or a backup that is committed in between would seem gone.
                 backups = self._backups(key)
                 if not backups:
                     return float("inf")
-                known.next_at = now + interval
+                comparison.next_at = now + interval
                 if why_gone:
-                    known.doubted.extend(each for each in backups if each.reason != BANK_GONE)
+                    comparison.doubted.extend(each for each in backups if each.reason != BANK_GONE)
                 else:
-                    _compare(self._open(key), backups, known)
-            if known.doubted:
-                self._slice(None if why_gone else self._open(key), known)
+                    _compare(self._open(key), backups, comparison)
+            if comparison.doubted:
+                self._slice(None if why_gone else self._open(key), comparison)
         except CinderbankError as error:
             log.warning("the VolumeBackups were not compared with their bank: %s", error.message)
             self._context.metrics.error(error.reason)
-            known.doubted.clear()
-            known.next_at = now + min(interval, RETRY)
-        return max(NEXT_SLICE_SECONDS, 0.0 if known.doubted else seconds_left(known.next_at, now, interval))
+            comparison.doubted.clear()
+            comparison.next_at = now + min(interval, RETRY)
+        return max(NEXT_SLICE_SECONDS, 0.0 if comparison.doubted else seconds_left(comparison.next_at, now, interval))
 
     def _open(self, key: Key) -> StoredBank:
         bank = self._context.open_bank(key.namespace, key.name).bank
@@ -107,7 +105,7 @@ class LostBackups:
         return bank
 
     def _backups(self, bank: Key) -> list[_Backup]:
-        """Returns the committed VolumeBackups of a bank, newest first: those are the ones that people rely on."""
+        """Return the committed VolumeBackups of a bank, newest first, because people rely on the newest."""
         found = (
             _Backup(key, SessionRef(site, backup_id), reason)
             for key, (site, backup_id, reason) in self._context.inventory.committed_to(bank).items()
@@ -115,13 +113,13 @@ class LostBackups:
         )
         return sorted(found, key=lambda each: each.session.backup_id, reverse=True)
 
-    def _slice(self, bank: StoredBank | None, known: _Round) -> None:
+    def _slice(self, bank: StoredBank | None, comparison: _Round) -> None:
         clock = self._context.clock
         ends_at = clock.now() + timedelta(seconds=SLICE_SECONDS)
-        for _ in range(min(SLICE, len(known.doubted))):
-            backup = known.doubted.popleft()
+        for _ in range(min(SLICE, len(comparison.doubted))):
+            backup = comparison.doubted.popleft()
             try:
-                loss = _bank_gone(known.basis[1]) if bank is None else _ask(bank, backup, known.damaged)
+                loss = _bank_gone(comparison.basis[1]) if bank is None else _ask(bank, backup, comparison.damaged)
             except CinderbankError as error:
                 if state.is_of_store(error):
                     raise
@@ -130,13 +128,13 @@ class LostBackups:
                 try:
                     self._show(backup.key, loss)
                 except Conflict:
-                    known.doubted.append(backup)
+                    comparison.doubted.append(backup)
             if clock.now() >= ends_at:
                 return
 
     def _show(self, key: Key, loss: Loss | None) -> None:
-        """Writes status.loss and the conditions that follow from it. observedGeneration stays, so that a change of the
-        spec still gets its tick. Raises Conflict if the object has changed meanwhile."""
+        """Write status.loss and the conditions that follow from it. Keep observedGeneration, so that a changed spec is
+        still reconciled. Raises Conflict if the object has changed meanwhile."""
         context = self._context
         raw = find_object(context.api, key)
         if raw is None or "deletionTimestamp" in raw["metadata"]:
@@ -146,19 +144,19 @@ class LostBackups:
             assert isinstance(memory, BackupMemory)
             if memory.loss == loss or memory.outcome is None:
                 return
-            found = readiness(Situation(replace(memory, loss=loss), False, "", ""))
+            new_conditions = readiness(Situation(replace(memory, loss=loss), False, "", ""))
             conditions: dict[str, Mapping[str, object]] = {c["type"]: c for c in raw["status"].get("conditions", ())}
-            conditions |= {each.type: each.dump() for each in merged(raw, found, context.clock.now())}
+            conditions |= {each.type: each.dump() for each in merged(raw, new_conditions, context.clock.now())}
             status = {name: value for name, value in raw["status"].items() if name != "loss"}
             status |= {"conditions": list(conditions.values())} | ({"loss": asdict(loss)} if loss else {})
             context.writer.write_if_worth_it(raw, status)
-            context.events.say(raw, found[0].reason, found[0].message, warning=loss is not None)
+            context.events.say(raw, new_conditions[0].reason, new_conditions[0].message, warning=loss is not None)
             if loss is not None:
                 context.metrics.error(loss.reason)
 
 
-def _compare(bank: StoredBank, backups: list[_Backup], known: _Round) -> None:
-    """Finds the backups whose status differs from the listing of the bank. Sends three LISTs for 1000 backups."""
+def _compare(bank: StoredBank, backups: list[_Backup], comparison: _Round) -> None:
+    """Queue in `comparison` the backups whose status differs from the listing. Sends three LISTs per 1000 backups."""
     store, wanted = bank.within(LOOK_SECONDS), {each.session for each in backups}
     listed = {
         key.session
@@ -166,22 +164,22 @@ def _compare(bank: StoredBank, backups: list[_Backup], known: _Round) -> None:
         for key in listing.sealed_keys(store, listing.Filter(site))
         if key.session in wanted
     }
-    damaged, knows_damage = set[SessionRef](), True
+    damaged, has_all_reports = set[SessionRef](), True
     for _, report in damage_reports.read_reports(store, bank.site):
         if isinstance(report, CinderbankError):
-            knows_damage = False
+            has_all_reports = False
         else:
             damaged |= wanted & report.damage.backups.keys()
-    if not knows_damage:  # the report that cannot be read may be the one that named them
+    if not has_all_reports:  # the unreadable report may be the one that named these backups
         damaged |= {each.session for each in backups if each.reason == DAMAGED}
-    known.damaged = damaged
+    comparison.damaged = damaged
     for each in backups:
         if each.reason != (GONE if each.session not in listed else DAMAGED if each.session in damaged else ""):
-            known.doubted.append(each)
+            comparison.doubted.append(each)
 
 
 def _ask(bank: StoredBank, backup: _Backup, damaged: Set[SessionRef]) -> Loss | None:
-    """Returns what the bank says about one backup now. Raises what prevents an answer."""
+    """Look up a backup in the bank, and return its loss, or None if it is intact. Raises if the lookup fails."""
     site, backup_id = backup.session
     if state.existing(bank.store, site, backup_id) is None:
         how = "was deleted from" if state.has_tomb(bank.store, site, backup_id) else "is missing from"
@@ -194,7 +192,7 @@ def _ask(bank: StoredBank, backup: _Backup, damaged: Set[SessionRef]) -> Loss | 
         return Loss.of_damage(backup_id)
     if not backup.reason:
         return None
-    # Objects are brought back in any order: the seal alone does not make it Ready again.
+    # Lost objects are recovered in any order, so the commit record alone does not make the backup Ready again.
     try:
         chunks = bank.find_chunks(site, backup_id)
     except DataCorrupt as error:
@@ -204,9 +202,9 @@ def _ask(bank: StoredBank, backup: _Backup, damaged: Set[SessionRef]) -> Loss | 
     return None
 
 
-def _damaged(backup: _Backup, why: str) -> Loss:
-    return Loss.of_damage(backup.session.backup_id, clipped(why, MAX_QUOTED_CHARACTERS))
+def _damaged(backup: _Backup, message: str) -> Loss:
+    return Loss.of_damage(backup.session.backup_id, clipped(message, MAX_QUOTED_CHARACTERS))
 
 
-def _bank_gone(why: str) -> Loss:
-    return Loss(BANK_GONE, f"the bank of this backup is gone: {clipped(why, MAX_QUOTED_CHARACTERS)}")
+def _bank_gone(message: str) -> Loss:
+    return Loss(BANK_GONE, f"the bank of this backup is gone: {clipped(message, MAX_QUOTED_CHARACTERS)}")

@@ -42,9 +42,9 @@ log = logging.getLogger(__name__)
 ROLLED_BACK_DAYS = 7
 """How long the condition RolledBack stays. A validation after the next backup finds no trace of the rollback."""
 COLLECTION_RETRY = timedelta(hours=1)
-"""Delay after a collection that failed or was incomplete, unless the interval is shorter."""
+"""Delay after a garbage collection that failed or was incomplete, unless the interval is shorter."""
 POLL_SECONDS = 60.0
-"""The end of a job triggers a tick at once; this is the fallback."""
+"""The end of a job triggers a reconciliation at once; polling is the fallback."""
 NEXT_SECONDS = 1.0
 MAX_MESSAGE_CHARACTERS = 1024
 NOT_STARTED = "PodNotStarted"
@@ -59,7 +59,7 @@ class BankReconciler:
         self._catalogue = CatalogSync(context)
         self._losses = LostBackups(context)
         self._synced: set[str] = set()
-        """The uids of banks whose last tick between two validations synced RecoveryPoints."""
+        """The uids of the banks for which `_maintain_or_sync` last chose the sync."""
 
     def forget(self, key: Key) -> None:
         self._synced.discard(key.uid)
@@ -67,8 +67,7 @@ class BankReconciler:
         self._losses.forget(key)
 
     def reconcile(self, key: Key, raw: Raw) -> float | None:
-        """Runs one tick; returns the seconds until the next one. Validates the bank, unless the last successful
-        validation is recent and used the same spec; then does maintenance or syncs RecoveryPoints."""
+        """Validate the bank if that is due, or else maintain or sync it. Return the seconds until the next call."""
         if "deletionTimestamp" in raw["metadata"]:
             return None
         spec = BackupBankSpec.read(raw.get("spec"), "spec")
@@ -78,10 +77,10 @@ class BankReconciler:
         before = BackupBankStatus.read(raw.get("status"), "status")
         is_settled = before.observed_generation == raw["metadata"].get("generation") and is_served(before)
         last_at = before.last_validation_time if is_settled else None
-        left_seconds = 0.0 if last_at is None else seconds_left(last_at + interval, self._context.clock.now(), interval)
-        if left_seconds > 0:
-            # Only after a recent successful validation: never on a wrong bank.
-            return min(left_seconds, self._maintain_or_sync(key, raw, spec, before), self._follow(key, raw, spec))
+        due_seconds = 0.0 if last_at is None else seconds_left(last_at + interval, self._context.clock.now(), interval)
+        if due_seconds > 0:
+            # Maintenance requires a recent successful validation, so that it never runs on the wrong bank.
+            return min(due_seconds, self._maintain_or_sync(key, raw, spec, before), self._follow(key, raw, spec))
         found = self._validate(key, spec, before, _proven(before) if is_settled else None)
         verdict = judge_bank(found, before.bank_id, _is_true(before, SITE_SHARED))
         self._context.writer.write_if_worth_it(raw, self._status(key, raw, before, verdict))
@@ -91,28 +90,28 @@ class BankReconciler:
         if not verdict.is_served:
             if verdict.conditions[0].reason == "BankIdMismatch":
                 seconds = min(seconds, self._follow(key, raw, spec, verdict.conditions[0].message))
-            # A change of its Secrets wakes an invalid one.
+            # An invalid bank needs no early retry: a change of its Secrets wakes it.
             return seconds if isinstance(found, InvalidSpec) else min(seconds, self._context.retry_seconds)
         generation = raw["metadata"].get("generation", 0)
-        dues = (
+        delays = (
             maintenance_due_seconds(spec, before, self._context.clock.now()),
             self._catalogue.due_seconds(spec, before, generation, sync_request_of(raw)),
         )
-        return min([seconds, self._follow(key, raw, spec), *map(_soon, dues)])
+        return min([seconds, self._follow(key, raw, spec), *map(_soon, delays)])
 
     def _follow(self, key: Key, raw: Raw, spec: BackupBankSpec, why_gone: str = "") -> float:
-        """Compares the bank with its VolumeBackups, whatever spec.catalog selects or suspends."""
+        """Compare the bank with its VolumeBackups, even if spec.catalog excludes them. Return the seconds to wait."""
         if spec.at is not None:
-            return float("inf")  # the past says nothing about what the bank has now
+            return float("inf")  # a point-in-time view does not show what the bank has now
         try:
             interval = parse_duration(spec.catalog.interval, "spec.catalog.interval")
-        except InvalidSpec:  # the catalogue reports it, unless it is suspended
+        except InvalidSpec:  # the catalog sync reports it, unless it is suspended
             interval = parse_duration(spec.validation.interval, "spec.validation.interval")
         return self._losses.follow(key, raw["metadata"].get("generation", 0), interval, why_gone, sync_request_of(raw))
 
     def _maintain_or_sync(self, key: Key, raw: Raw, spec: BackupBankSpec, before: BackupBankStatus) -> float:
-        """Does one of the two per tick, as each writes the status that the tick has read. They take turns, as the sync
-        of RecoveryPoints may never run out of work."""
+        """Run either maintenance or the catalog sync, as each writes the status that was read before. They alternate,
+        because the sync may never run out of work. Return the seconds until the next call."""
         due = self._catalogue.due_seconds(spec, before, raw["metadata"].get("generation", 0), sync_request_of(raw))
         maintenance_due = maintenance_due_seconds(spec, before, self._context.clock.now())
         if due == 0.0 and not (maintenance_due == 0.0 and key.uid in self._synced):
@@ -131,15 +130,14 @@ class BankReconciler:
         return float("inf") if seconds is None else seconds
 
     def _validate(
-        self, key: Key, spec: BackupBankSpec, before: BackupBankStatus, proven: StoreCapabilities | None
+        self, key: Key, spec: BackupBankSpec, before: BackupBankStatus, tested: StoreCapabilities | None
     ) -> BankFound | CinderbankError:
         try:
             require_enough(spec, self._context.transfer_slots)
-            # The id that we sign with tells writers apart that use the same site name (bank.verify.store_check). BackupBanks of one
-            # cluster may, as namespaces can share a cloud; two clusters may not.
+            # The writer id distinguishes operators that use the same site name (`bank.verify.store_check`). BackupBanks
+            # of one cluster may share a name, as namespaces can share a cloud; two clusters may not.
             writer = self._cluster_uid() or key.uid
-            # It uses a new client, so that no cache hides a change.
-            return self._context.banks.validate(key.namespace, spec, before.bank_id, writer, before.encryption, proven)
+            return self._context.banks.validate(key.namespace, spec, before.bank_id, writer, before.encryption, tested)
         except CinderbankError as error:
             return error
         except Exception as error:
@@ -179,7 +177,7 @@ class BankReconciler:
         return before.model_copy(update=changes).dump()
 
     def _report_ready(self, raw: Raw, before: BackupBankStatus, verdict: BankVerdict) -> None:
-        """Writes an Event and a log line when the condition Ready changes."""
+        """Write an Event and a log line when the condition Ready changes."""
         ready = verdict.conditions[0]
         if not verdict.ready:
             self._context.metrics.error(ready.reason)
@@ -191,7 +189,7 @@ class BankReconciler:
         self._context.events.say(raw, ready.reason, ready.message, warning=not verdict.ready)
 
     def _report_warnings(self, raw: Raw, before: BackupBankStatus, verdict: BankVerdict) -> None:
-        """Writes an Event and a log line when a condition starts that does not stop the bank."""
+        """Write an Event and a log line when SiteShared or RolledBack becomes true. Neither stops the bank."""
         for each in verdict.conditions[1:]:
             if each.type in (SITE_SHARED, ROLLED_BACK) and not _is_true(before, each.type):
                 self._context.metrics.error(each.reason)
@@ -200,25 +198,24 @@ class BankReconciler:
 
 
 def is_served(before: BackupBankStatus) -> bool:
-    """Returns `BankVerdict.is_served` of the last validation."""
+    """Return True if the last validation found the bank usable: Ready, or only full (see `BankVerdict.is_served`)."""
     ready = condition_of(before.conditions, "Ready")
     return ready is not None and (ready.status == "True" or ready.reason == StoreFull.default_reason)
 
 
 def _proven(before: BackupBankStatus) -> StoreCapabilities | None:
-    """Returns the features of the store as they were last tested; None if they never were."""
     if before.capabilities is None:
         return None
     return StoreCapabilities(**before.capabilities.model_dump(exclude={"range_reads"}))
 
 
 def _soon(due: float | None) -> float:
-    """Converts a due time to a delay of at least one second, which gives other objects their turn."""
+    """Return a delay of at least one second, so that other objects are reconciled too; infinity if nothing is due."""
     return float("inf") if due is None else max(due, 1.0)
 
 
 def _counts(found: BackupCount, before: Counts | None) -> Counts:
-    """Builds the counts for the status. A value that this operator has not counted yet since its start stays as it was."""
+    """Build the counts for the status. Keep the previous stored size until this operator process has measured it."""
     stored = found.stored_bytes
     if stored is None and before is not None:
         stored = before.stored_bytes
@@ -232,14 +229,13 @@ def _counts(found: BackupCount, before: Counts | None) -> Counts:
 
 
 def _concurrent(before: Sequence[str], others: OtherWriters) -> tuple[str, ...]:
-    """Returns the clusters that were seen to run at the same time as this one, and whose markers are still kept."""
-    seen = dict.fromkeys((*before, *others.beside_us))
-    return tuple(each for each in seen if others.known is None or each in others.known)[:16]
+    """Return the clusters that were seen to run at the same time as this one, and whose writer markers still exist."""
+    writers = dict.fromkeys((*before, *others.beside_us))
+    return tuple(each for each in writers if others.known is None or each in others.known)[:16]
 
 
 def _is_kept(each: Condition, verdict: BankVerdict, now: datetime) -> bool:
-    """Return True for a condition that this validation does not decide. A validation that failed says nothing about
-    other writers."""
+    """Return True for a condition that this validation does not decide. A failed one cannot see other writers."""
     if each.type == ROLLED_BACK:
         is_new = any(found.type == ROLLED_BACK for found in verdict.conditions)
         return not is_new and now - each.last_transition_time <= timedelta(days=ROLLED_BACK_DAYS)
@@ -251,19 +247,18 @@ def _is_true(status: BackupBankStatus, type_: str) -> bool:
     return found is not None and found.status == "True"
 
 
-# Maintenance: collections, which delete chunks that no backup needs, and scheduled BankChecks.
+# Maintenance: garbage collection and scheduled BankChecks.
 
 
 def maintenance_due_seconds(spec: BackupBankSpec, status: BackupBankStatus, now: datetime) -> float | None:
-    """Returns the seconds until the next collection or check; None if maintenance is off."""
+    """Return the seconds until the next garbage collection or check; None if maintenance is off."""
     if spec.maintenance.suspend or is_read_only(spec):
         return None
     return min(_collection_due(spec, status, now), _check_due(spec, status, now))
 
 
 def _check_due(spec: BackupBankSpec, status: BackupBankStatus, now: datetime) -> float:
-    """Returns the seconds until the next check. Also 0.0 if status.nextCheckTime must be set: it is missing, or the
-    interval was shortened."""
+    """Return the seconds until the next check; 0.0 also if status.nextCheckTime is missing or beyond the interval."""
     next_at = status.next_check_time
     return 0.0 if next_at is None else seconds_left(next_at, now, _check_interval(spec))
 
@@ -283,9 +278,8 @@ def _collection_due(spec: BackupBankSpec, status: BackupBankStatus, now: datetim
 
 
 def maintain(context: Context, key: Key, raw: Raw, spec: BackupBankSpec, status: BackupBankStatus) -> float | None:
-    """Creates a check that is due; else starts a collection that is due, or stores the result of one that has ended.
-    Call it only for a bank that is Ready. Returns the seconds until the next call. Raises CinderbankError if the bank's
-    Secrets cannot be used."""
+    """Create a due check, start a due garbage collection, or record a finished one; return the seconds until the next
+    call. The bank must have passed its validation. Raises CinderbankError if its Secrets cannot be used."""
     now = context.clock.now()
     if maintenance_due_seconds(spec, status, now) is None:
         return None
@@ -298,20 +292,20 @@ def maintain(context: Context, key: Key, raw: Raw, spec: BackupBankSpec, status:
         context.writer.write_if_worth_it(raw, after.dump())
         return NEXT_SECONDS
     bank = context.open_bank(key.namespace, key.name)
-    collections: Collections = context.collections.of(key, context.job_access(bank))
-    job = collections.observe()
+    gc_jobs: Collections = context.collections.of(key, context.job_access(bank))
+    job = gc_jobs.observe()
     if isinstance(job, JobRunning):
         _show_obstacle(context, raw, status, job)
         return POLL_SECONDS
     if not isinstance(job, JobAbsent):
         _store_result(context, raw, status, job)
-        collections.forget()
+        gc_jobs.forget()
         return POLL_SECONDS
     due = _collection_due(spec, status, now)
     if due > 0:
         return min(due, check_due)
     try:
-        collections.start(CollectionRequest(spec.maintenance.max_delete_percent))
+        gc_jobs.start(CollectionRequest(spec.maintenance.max_delete_percent))
     except CinderbankError as error:
         if error.reason not in ("NoCollectionSlot", "CollectionRunning"):
             _show_refusal(context, raw, status, error.reason, error.message)
@@ -320,20 +314,20 @@ def maintain(context: Context, key: Key, raw: Raw, spec: BackupBankSpec, status:
 
 
 def not_started(job: JobRunning[Any]) -> str:
-    """Returns why the Pod of a job does not start; empty if nothing is known to prevent it."""
+    """Return why the Pod of a job does not start; empty if nothing is known to prevent it."""
     return job.obstacle and f"the Job has not started yet: {job.obstacle}"[:MAX_MESSAGE_CHARACTERS]
 
 
 def _show_obstacle(context: Context, raw: Raw, status: BackupBankStatus, job: JobRunning[Any]) -> None:
-    before, why = status.maintenance or MaintenanceStatus(), not_started(job)
-    if why or (before.refused_reason == NOT_STARTED and not job.waiting):
-        _show_refusal(context, raw, status, NOT_STARTED if why else "", why)
+    before, obstacle = status.maintenance or MaintenanceStatus(), not_started(job)
+    if obstacle or (before.refused_reason == NOT_STARTED and not job.waiting):
+        _show_refusal(context, raw, status, NOT_STARTED if obstacle else "", obstacle)
 
 
 def _show_refusal(context: Context, raw: Raw, status: BackupBankStatus, reason: str, message: str) -> None:
-    """Writes why no collection runs, and keeps the result of the last one."""
-    why = {"refused_reason": reason[:64] or None, "refused_message": message[:MAX_MESSAGE_CHARACTERS] or None}
-    after = (status.maintenance or MaintenanceStatus()).model_copy(update=why)
+    """Write why no garbage collection runs, and keep the result of the last one."""
+    refusal = {"refused_reason": reason[:64] or None, "refused_message": message[:MAX_MESSAGE_CHARACTERS] or None}
+    after = (status.maintenance or MaintenanceStatus()).model_copy(update=refusal)
     context.writer.write_if_worth_it(raw, status.model_copy(update={"maintenance": after}).dump())
 
 
@@ -364,25 +358,25 @@ def _store_result(context: Context, raw: Raw, status: BackupBankStatus, job: Col
 
 
 def make_check(api: KubeApi, key: Key, schedule: ScheduledCheck, at: datetime) -> None:
-    """Creates the BankCheck for this time, unless the last one is still running, and deletes old ones. Idempotent."""
-    made = [
+    """Create the BankCheck for this time and delete old ones, unless one is still running. Idempotent."""
+    checks = [
         raw
         for raw in api.list_all(collection_path(BANK_CHECK, key.namespace), f"{BANK_LABEL}={key.name}")
         if any(owner["uid"] == key.uid for owner in raw["metadata"].get("ownerReferences", ()))
     ]
-    made.sort(key=lambda raw: str(raw["metadata"]["name"]))
-    if any((raw.get("status") or {}).get("phase") not in ("Completed", "Failed") for raw in made):
+    checks.sort(key=lambda raw: str(raw["metadata"]["name"]))
+    if any((raw.get("status") or {}).get("phase") not in ("Completed", "Failed") for raw in checks):
         return
     spec: dict[str, Any] = {"bankRef": {"name": key.name}, "level": schedule.level.value}
     if schedule.sample_percent is not None:
         # Consecutive seeds read consecutive parts of the bank.
-        seed = max((raw["spec"].get("seed", 0) + 1 for raw in made), default=0) % 2**32
+        seed = max((raw["spec"].get("seed", 0) + 1 for raw in checks), default=0) % 2**32
         spec |= {"samplePercent": schedule.sample_percent, "seed": seed}
     name = f"{key.name[:48].rstrip('-.')}-{at.astimezone(UTC):%Y%m%d%H%M%S}"
     labels, owners = {BANK_LABEL: key.name}, [owner_reference(key.name, key.uid)]
     with suppress(Conflict):
         create_object(api, BANK_CHECK, key.namespace, name, spec, labels=labels, ownerReferences=owners)
-    for raw in made[: 1 - KEPT_CHECKS]:
+    for raw in checks[: 1 - KEPT_CHECKS]:
         old = raw["metadata"]
         with suppress(Conflict):
             api.delete(object_path(BANK_CHECK, key.namespace, old["name"]), old["uid"])

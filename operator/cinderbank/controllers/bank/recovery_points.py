@@ -43,23 +43,21 @@ from cinderbank.ports.clock import Clock
 log = logging.getLogger(__name__)
 
 
-# A sync lists the bank (one LIST request per 1000 seals) and the existing RecoveryPoints, and reads only backups that
-# have none. It works in slices, so that a bank with thousands of backups never blocks a worker thread for long. A
-# restart between two slices costs nothing, as the sync stores no state of its own.
+# A sync lists the bank (one LIST request per 1000 commit records) and the existing RecoveryPoints, and reads only
+# backups that have none. It works in slices, so that a bank with thousands of backups never blocks a worker thread for
+# long. A restart between two slices costs nothing, as the sync stores no state of its own.
 
 RETRY = timedelta(minutes=1)
 """Delay after a failed sync, unless the interval is shorter."""
 SLICE = 200
-"""Maximum number of backups per slice, which takes some ten seconds."""
+"""A slice of this size takes about ten seconds."""
 SLICE_SECONDS = 20.0
-"""Maximum duration of a slice, without the listing of the bank, which has its own limit (bank.bank)."""
+"""Excludes the listing of the bank, which has its own time limit (`bank.bank`)."""
 UNREADABLE_AT_ONCE = 50
-"""Number of unreadable backups that are tried again per sync. If one of them can be read, the sync continues with more.
-"""
+"""Unreadable backups that are retried per sync. If one of them can be read, the sync continues with more."""
 NEXT_SLICE_SECONDS = 1.0
 BUSY_SECONDS = 0.7
-"""Delay while another bank is being synced. Shorter than the pause between two slices, so that each bank gets its turn.
-"""
+"""Delay while another bank is being synced. Shorter than the pause between two slices, so that no bank starves."""
 MAX_SKIPPED = 20_000
 """Number of skipped backups that are remembered; any more are read again in each sync."""
 
@@ -76,7 +74,7 @@ class CatalogSync:
     def due_seconds(
         self, spec: BackupBankSpec, status: BackupBankStatus, generation: int, request: str = ""
     ) -> float | None:
-        """Returns the seconds until the next slice; None if the sync is suspended."""
+        """Return the seconds until the next slice; None if the sync is suspended. A new sync `request` is due now."""
         if spec.catalog.suspend:
             return None
         before = status.catalog
@@ -92,10 +90,9 @@ class CatalogSync:
         return seconds_left(before.last_try_time + interval, self._context.clock.now(), interval)
 
     def sync(self, key: Key, raw: Raw, spec: BackupBankSpec, status: BackupBankStatus) -> float | None:
-        """Runs one slice and writes its result to the status. Returns the seconds until the next slice. Raises what
-        writing the status raises."""
-        turn = object()
-        if self._syncing.setdefault(key.namespace, turn) is not turn:  # atomic
+        """Run one slice, write the status (which may raise), and return the seconds until the next slice."""
+        token = object()
+        if self._syncing.setdefault(key.namespace, token) is not token:  # atomic
             return BUSY_SECONDS
         try:
             catalog = self._try(key, raw, spec, status.catalog or CatalogStatus())
@@ -112,8 +109,8 @@ class CatalogSync:
 
     def _try(self, key: Key, raw: Raw, spec: BackupBankSpec, before: CatalogStatus) -> CatalogStatus:
         now, generation = self._context.clock.now(), raw["metadata"].get("generation", 0)
-        tried: dict[str, Any] = {"observed_generation": generation, "last_try_time": now.replace(microsecond=0)}
-        tried["observed_request"] = sync_request_of(raw)
+        changes: dict[str, Any] = {"observed_generation": generation, "last_try_time": now.replace(microsecond=0)}
+        changes["observed_request"] = sync_request_of(raw)
         try:
             skipped = self._skipped_of(key, generation)
             choice = spec.catalog.to_choice(now)
@@ -135,17 +132,17 @@ class CatalogSync:
         else:
             for reason in one_slice.newly_unreadable:
                 self._context.metrics.error(reason)
-            tried["last_sync_time"] = before.last_sync_time if found.pending else tried["last_try_time"]
-            return found.model_copy(update=tried)
-        tried |= {"reason": failure.reason[:64], "message": clipped(failure.message, 1024)}
-        return before.model_copy(update=tried)
+            changes["last_sync_time"] = before.last_sync_time if found.pending else changes["last_try_time"]
+            return found.model_copy(update=changes)
+        changes |= {"reason": failure.reason[:64], "message": clipped(failure.message, 1024)}
+        return before.model_copy(update=changes)
 
     def _skipped_of(self, key: Key, generation: int) -> _Skipped:
-        """Returns the skipped backups. They are reset when the generation changes, as the selector may have changed."""
-        known = self._skipped.get(key.uid)
-        if known is None or known.generation != generation:
-            known = self._skipped[key.uid] = _Skipped(generation)
-        return known
+        """Return the skipped backups. They are reset when the generation changes, as the selector may have changed."""
+        skipped = self._skipped.get(key.uid)
+        if skipped is None or skipped.generation != generation:
+            skipped = self._skipped[key.uid] = _Skipped(generation)
+        return skipped
 
     def _report_failure(self, raw: Raw, before: CatalogStatus | None, after: CatalogStatus) -> None:
         if after.reason is None:
@@ -158,8 +155,8 @@ class CatalogSync:
 
 @dataclass(slots=True)
 class _Skipped:
-    """Backups that never get a RecoveryPoint because their tags do not match or their seal is VOID. This never changes
-    in the bank; without this memory each sync would read them again."""
+    """Backups that get no RecoveryPoint: their tags do not match, their commit record is VOID, or their name is taken.
+    Tags and commit records never change, and without this cache each sync would read them again."""
 
     generation: int
     keys: set[PointKey] = field(default_factory=set)
@@ -181,16 +178,16 @@ class _Slice:
     _skipped: _Skipped
     _clock: Clock
     _most_volumes: int
-    """So many volumes get a RecoveryPoint whatever the limit of the choice."""
+    """Up to this many volumes get a RecoveryPoint regardless of the limit in `_choice`."""
 
     def __post_init__(self) -> None:
         self._damaged: frozenset[PointKey] = frozenset()
         self._shown: dict[PointKey, bool] = {}
-        """The backups that have a RecoveryPoint, and whether they may be readable."""
+        """Has an entry for each backup with a RecoveryPoint."""
         self._ends_at = self._clock.now()
         self._created = self._taken = self._readable_again = 0
         self.newly_unreadable: list[str] = []
-        """The reason of each."""
+        """The error reason of each RecoveryPoint that this slice has created for an unreadable backup."""
 
     def run(self) -> CatalogStatus:
         newest = self._bank.newest(self._choice, self._skipped.keys, self._clock.now())
@@ -199,51 +196,51 @@ class _Slice:
         self._shown = {it.key: it.state is not PointState.UNREADABLE for it in present if it.key and not it.deleting}
         wanted = self._wanted(newest)
         self._damaged = self._bank.damaged(frozenset(wanted))
-        made = plan(self._bank_name, wanted, present, self._damaged)
+        diff = plan(self._bank_name, wanted, present, self._damaged)
         skipped_before = len(self._skipped.keys)
-        pending = self._carry_out(made)
+        pending = self._carry_out(diff)
         if not pending:
-            self._try_unreadable(made)
+            self._try_unreadable(diff)
         skipped = len(self._skipped.keys) - skipped_before
         older = newest.backups - len(wanted)
-        # Each skipped backup makes room for an older one, and so does an unreadable one that was to show its volume.
-        room = min(skipped + len(set(self._wanted(newest)).difference(wanted)), older)
-        left_out = older - room
+        # An older backup replaces each skipped one, and each unreadable one that was to represent its volume.
+        vacancies = min(skipped + len(set(self._wanted(newest)).difference(wanted)), older)
+        left_out = older - vacancies
         if len(self._skipped.keys) >= MAX_SKIPPED and not self._created:
             # Otherwise the same backups would be read forever.
-            left_out, pending, room = older + pending, 0, 0
-        still_unreadable = len(made.unreadable) - self._readable_again
-        again = still_unreadable if self._readable_again else 0
-        mirrored = made.kept + len(made.outdated) + len(made.unreadable) + self._created
-        volumes = [own for own in newest.of_volumes if not self._skipped.keys.issuperset(own)]
+            left_out, pending, vacancies = older + pending, 0, 0
+        still_unreadable = len(diff.unreadable) - self._readable_again
+        to_retry = still_unreadable if self._readable_again else 0
+        point_count = diff.kept + len(diff.outdated) + len(diff.unreadable) + self._created
+        volumes = [keys for keys in newest.of_volumes if not self._skipped.keys.issuperset(keys)]
         shown = {(key.site, key.volume_id) for key in wanted if key in self._shown}
         return CatalogStatus(
             backups=newest.backups - skipped,
             volumes=len(volumes),
-            volumes_left_out=sum((own[0].site, own[0].volume_id) not in shown for own in volumes),
-            recovery_points=mirrored,
+            volumes_left_out=sum((keys[0].site, keys[0].volume_id) not in shown for keys in volumes),
+            recovery_points=point_count,
             left_out=left_out,
-            pending=pending + room + again,
+            pending=pending + vacancies + to_retry,
             unreadable=still_unreadable + len(self.newly_unreadable),
-            names_taken=made.taken + self._taken,
+            names_taken=diff.taken + self._taken,
         )
 
     def _wanted(self, newest: Newest) -> list[PointKey]:
-        """The backups that should have a RecoveryPoint: those of each volume down to a readable one, and the newest."""
+        """Return the backups to show: each volume's back to its newest readable one, and the newest of the bank."""
         found = []
-        for own in newest.of_volumes[: self._most_volumes]:
-            for key in own:
+        for keys in newest.of_volumes[: self._most_volumes]:
+            for key in keys:
                 found.append(key)
                 if self._shown.get(key, True):
                     break
         return list(dict.fromkeys([*found, *newest.keys]))
 
-    def _carry_out(self, made: Plan) -> int:
-        """Makes changes until the slice is over, at least one. Returns the number of changes that are left."""
+    def _carry_out(self, diff: Plan) -> int:
+        """Make changes until the slice is over, at least one. Return the number of remaining changes."""
         changes: Iterator[Callable[[], object]] = chain(
-            (partial(self._points.delete, each) for each in made.delete),
-            (partial(self._create, name, key) for name, key in made.create),
-            (partial(self._read_again, point, key) for point, key in made.outdated),
+            (partial(self._points.delete, each) for each in diff.delete),
+            (partial(self._create, name, key) for name, key in diff.create),
+            (partial(self._read_again, point, key) for point, key in diff.outdated),
         )
         self._ends_at, done = self._clock.now() + timedelta(seconds=SLICE_SECONDS), 0
         for change in islice(changes, SLICE):
@@ -251,7 +248,7 @@ class _Slice:
             done += 1
             if self._is_over():
                 break
-        return len(made.delete) + len(made.create) + len(made.outdated) - done
+        return len(diff.delete) + len(diff.create) + len(diff.outdated) - done
 
     def _create(self, name: str, key: PointKey) -> None:
         found = self._bank.look(key)
@@ -267,7 +264,7 @@ class _Slice:
                 self.newly_unreadable.append(found.reason)
 
     def _read_again(self, point: Present, key: PointKey) -> bool:
-        """Reads a backup again and updates its RecoveryPoint. Returns True if it can be read or is gone."""
+        """Read a backup again, and update or delete its RecoveryPoint. Return False if the backup is unreadable."""
         found = self._bank.look(key)
         if found is None or not self._matches(found):
             self._points.delete(point)
@@ -276,8 +273,8 @@ class _Slice:
             self._shown[key] = isinstance(found, Described)
         return not isinstance(found, Unreadable)
 
-    def _try_unreadable(self, made: Plan) -> None:
-        for point, key in made.unreadable[:UNREADABLE_AT_ONCE]:
+    def _try_unreadable(self, diff: Plan) -> None:
+        for point, key in diff.unreadable[:UNREADABLE_AT_ONCE]:
             if self._is_over():
                 break
             self._readable_again += self._read_again(point, key)
@@ -286,23 +283,18 @@ class _Slice:
         return self._clock.now() >= self._ends_at
 
     def _matches(self, found: Described | Unreadable) -> bool:
-        """True if the backup's tags, as its RecoveryPoint shows them, match the selector. An unreadable backup always
-        matches."""
+        """Return True if the backup is unreadable, or if the tags that its RecoveryPoint shows match the selector."""
         if isinstance(found, Unreadable) or not self._tags:
             return True
         shown = shown_tags(found.about.tags)
         return all(shown.get(name) == value for name, value in self._tags.items())
 
 
-# RecoveryPoints in the Kubernetes API: two requests create one, one request deletes one.
-#
-# Each has an owner reference to its BackupBank, so Kubernetes deletes it with the BackupBank. An object with our label
-# that this BackupBank does not own is counted in the status and never changed.
-
-
 @dataclass(frozen=True, eq=False, repr=False)
 class KubeRecoveryPoints:
-    """The RecoveryPoints of one BackupBank."""
+    """The RecoveryPoints of one BackupBank in the Kubernetes API. Two requests create one, and one request deletes it.
+    Each has an owner reference, so Kubernetes deletes it with the BackupBank. An object with our label that this
+    BackupBank does not own is counted in the status and never changed."""
 
     _api: KubeApi
     _namespace: str
@@ -311,7 +303,7 @@ class KubeRecoveryPoints:
     _now: Callable[[], datetime]
 
     def present(self, tags: Mapping[str, str]) -> Iterator[Present]:
-        """Yields all RecoveryPoints with the label of this bank. `tags` decides `Present.chosen`."""
+        """Yield all RecoveryPoints with the label of this bank. `chosen` is true for those that may match `tags`."""
         path = collection_path(RECOVERY_POINT, self._namespace)
         try:
             for raw in self._api.list_all(path, f"{BANK_LABEL}={self._bank}"):
@@ -320,16 +312,16 @@ class KubeRecoveryPoints:
             raise Unavailable(error.message, reason="KubernetesUnavailable") from error
 
     def create(self, name: str, key: PointKey, found: Described | Unreadable, degraded: bool) -> bool:
-        """Creates a RecoveryPoint and writes its status. Returns False if an object with that name exists already."""
+        """Create a RecoveryPoint and write its status. Return False if an object with that name exists already."""
         spec = {"bankRef": {"name": self._bank}, "backupID": key.backup_id, "site": key.site, "volumeID": key.volume_id}
         labels, owners = labels_of(self._bank, key, found), [owner_reference(self._bank, self._bank_uid)]
         try:
-            made = create_object(
+            created = create_object(
                 self._api, RECOVERY_POINT, self._namespace, name, spec, labels=labels, ownerReferences=owners
             )
         except Conflict:
             return False
-        self._write(made, found, degraded)
+        self._write(created, found, degraded)
         return True
 
     def update(self, point: Present, found: Described | Unreadable, degraded: bool) -> None:
@@ -338,12 +330,12 @@ class KubeRecoveryPoints:
             self._write(raw, found, degraded)
 
     def delete(self, point: Present) -> None:
-        """Deletes exactly this object, by its uid. Idempotent."""
+        """Delete the RecoveryPoint only if its uid matches. Idempotent."""
         with suppress(Conflict):
             self._api.delete(object_path(RECOVERY_POINT, self._namespace, point.name), point.uid)
 
     def _write(self, raw: Mapping[str, Any], found: Described | Unreadable, degraded: bool) -> None:
-        """Writes the status. An object that was deleted or changed in the meantime is left to the next sync."""
+        """Write the status. An object that was deleted or changed in the meantime is left to the next sync."""
         metadata = raw["metadata"]
         previous = (raw.get("status") or {}).get("conditions")
         now = self._now().replace(microsecond=0)
@@ -362,7 +354,7 @@ class KubeRecoveryPoints:
 
 
 def forget_point(api: KubeApi, namespace: str, bank: str, key: PointKey) -> None:
-    """Deletes the RecoveryPoint of a backup that was just deleted. After an error, the next sync does it."""
+    """Delete the RecoveryPoint of a backup that was just deleted. Errors are ignored, as the next sync does it too."""
     path = object_path(RECOVERY_POINT, namespace, point_name(bank, key))
     with suppress(CinderbankError):
         if (raw := api.get(path)) and _key(raw.get("spec") or {}) == key:
@@ -370,12 +362,12 @@ def forget_point(api: KubeApi, namespace: str, bank: str, key: PointKey) -> None
 
 
 def owner_reference(bank: str, uid: str) -> dict[str, Any]:
-    """Returns the reference with which Kubernetes deletes an object together with its BackupBank."""
+    """Return the reference with which Kubernetes deletes an object together with its BackupBank."""
     return {"apiVersion": API_VERSION, "kind": "BackupBank", "name": bank, "uid": uid, "controller": True}
 
 
 def present_of(raw: Mapping[str, Any], bank_uid: str, tags: Mapping[str, str]) -> Present:
-    """Reads a RecoveryPoint. Anybody with the rights may have written its fields, so unexpected values are no error."""
+    """Parse a RecoveryPoint. Anybody with write permission may have set its fields, so odd values are no error."""
     metadata, status = raw["metadata"], raw.get("status") or {}
     state = _state(status)
     shown = status.get("tags") or {}
@@ -403,12 +395,12 @@ def _key(spec: Mapping[str, Any]) -> PointKey | None:
 
 
 def _state(status: Mapping[str, Any]) -> PointState:
-    found = [each for each in status.get("conditions") or () if each.get("type") == "Ready"]
-    if not found or "lastReadTime" not in status:
+    ready = [each for each in status.get("conditions") or () if each.get("type") == "Ready"]
+    if not ready or "lastReadTime" not in status:
         return PointState.UNSEEN
     if "snapshotTime" in status and ("lineage" not in status or status.get("revision") != REVISION):
         return PointState.UNSEEN  # another version wrote it, and may have left out fields such as lockedUntil
-    if found[0].get("status") == "True":
+    if ready[0].get("status") == "True":
         return PointState.READABLE
-    degraded = found[0].get("reason") == DAMAGE_FOUND
+    degraded = ready[0].get("reason") == DAMAGE_FOUND
     return PointState.DEGRADED if degraded else PointState.UNREADABLE

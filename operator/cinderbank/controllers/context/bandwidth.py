@@ -10,44 +10,44 @@ from cinderbank.runs.state import Timeouts
 from cinderbank.transfer.pipeline import limits_for
 
 SHARE_OF_PATIENCE = 0.5
-"""A transfer must be able to store all its chunks in this share of timeouts.noProgress; the rest is a margin for a slow
-network. A transfer that stores nothing for timeouts.noProgress is ended, and its retry would be no faster."""
+"""A transfer must be able to store its chunks in flight in this fraction of timeouts.noProgress; the rest is a margin
+for a slow network. A transfer that hits that timeout is ended, and its retry would be no faster."""
 
 
 def bandwidth_share(limits: Limits, slots: int) -> int | None:
-    """Bandwidth of each transfer in bytes per second; None without a limit. Every transfer gets the same share even
-    when fewer run, because a running transfer does not know how many others there are."""
+    """Return the bandwidth of each transfer in bytes per second; None without a limit. The share is the same when fewer
+    transfers run, because a running transfer does not know how many others there are."""
     if limits.bandwidth_mib_per_second is None:
         return None
     return limits.bandwidth_mib_per_second * MIB // sharing_transfers(limits, slots)
 
 
 def sharing_transfers(limits: Limits, slots: int) -> int:
-    """How many transfers share the bandwidth. `slots` is the number that this operator runs at once."""
+    """Return how many transfers share the bandwidth. `slots` is the number that this operator runs at once."""
     return min(limits.concurrent_transfers or slots, slots)
 
 
 def require_enough(spec: BackupBankSpec, slots: int) -> None:
-    """Raises InvalidSpec (LimitsTooLow) if a transfer with its share of the bandwidth would always end in NoProgress.
+    """Raise InvalidSpec (LimitsTooLow) if a transfer with its share of the bandwidth would always end in NoProgress.
 
-    All chunks that a transfer sends at once share its bandwidth. In the worst case none is stored before all of them
-    are. The default of timeouts.noProgress decides, as the timeouts of later backups are not known. Distance does not
-    matter: a transfer sends more at once only when its line carries that in half a minute (`bank.store.concurrency`).
+    The chunks in flight share that bandwidth, and at worst none is stored before all are. The default of
+    timeouts.noProgress applies, as the timeouts of later backups are unknown. Latency does not matter: a transfer sends
+    more at once only if its connection carries that in half a minute (`bank.store.concurrency`).
     """
     limits = spec.limits
     share = bandwidth_share(limits, slots)
     chunk_bytes = spec.chunk_size_mib * MIB
     in_flight_bytes = min(limits_for(chunk_bytes).in_flight, limits.concurrent_requests or MOST_CHUNKS) * chunk_bytes
-    patience_seconds = Timeouts().no_progress.total_seconds()
-    least = int(in_flight_bytes / (patience_seconds * SHARE_OF_PATIENCE)) + 1
-    if share is None or share >= least:
+    timeout_seconds = Timeouts().no_progress.total_seconds()
+    min_share = int(in_flight_bytes / (timeout_seconds * SHARE_OF_PATIENCE)) + 1
+    if share is None or share >= min_share:
         return
-    given, sharers = limits.bandwidth_mib_per_second or 0, sharing_transfers(limits, slots)
+    limit, count = limits.bandwidth_mib_per_second or 0, sharing_transfers(limits, slots)
     raise InvalidSpec(
-        f"spec.limits.bandwidthMiBPerSecond is {given}, shared by {sharers} transfers (concurrentTransfers, and what"
+        f"spec.limits.bandwidthMiBPerSecond is {limit}, shared by {count} transfers (concurrentTransfers, and what"
         f" the operator runs at once): {share // 1024} KiB/s each. A transfer sends {in_flight_bytes // MIB} MiB at"
         f" once, which takes {in_flight_bytes / share:.0f} s, and it is stopped when nothing was stored for"
-        f" {patience_seconds:.0f} s (timeouts.noProgress). Set at least {-(-least * sharers // MIB)} MiB per second,"
-        f" or concurrentTransfers to {given * MIB // least} at most",
+        f" {timeout_seconds:.0f} s (timeouts.noProgress). Set at least {-(-min_share * count // MIB)} MiB per second,"
+        f" or concurrentTransfers to {limit * MIB // min_share} at most",
         reason="LimitsTooLow",
     )

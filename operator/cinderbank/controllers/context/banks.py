@@ -42,9 +42,9 @@ MAX_KEYS = 16
 
 LISTING_SECONDS = 300.0
 SEALS_SECONDS = 20.0
-"""The time limit for reading seals in one check of a bank; the next check continues there."""
+"""The time limit for reading commit records in one validation of a bank; the next validation continues there."""
 MOST_SEALS = 300_000
-"""The maximum number of seals whose sizes are kept in memory, of all banks together: some 100 MiB."""
+"""The maximum number of backup sizes that are kept in memory, for all banks together: about 100 MiB."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,7 +70,7 @@ class OpenBank:
     """The bankID in the status. Every later connection must find the same id."""
 
     def for_job(self, slots: int) -> BankConfig:
-        """What a job needs to connect to this bank. `slots` is the number of transfers that this operator runs at once."""
+        """Return the configuration with which a job opens this bank. The operator runs `slots` transfers at once."""
         ca_file = self.access.location.ca_file
         return replace(
             _config_of(self.spec, self.access, self.bank_id),
@@ -95,19 +95,17 @@ class Banks:
         self._open_store = open_store or S3Store
         self._secrets = secrets
         self._authorities = authorities
-        # Sizes from the seals that were read, so that a validation reads only new ones. Two BackupBanks with the same
-        # key here have the same bank; when they are validated at the same time, some seals are read twice.
+        # Sizes from the commit records that were read, so that a validation reads only new ones. BackupBanks with the
+        # same cache key have the same bank; if they are validated at the same time, some records are read twice.
         self._sizes: Cache[tuple[str, str, str], SealSizes] = Cache(size)
         self._cache: Cache[tuple[str, str, str, str | None], OpenBank] = Cache(size, lambda bank: bank.store.close())
 
     def open(
         self, namespace: str, spec: BackupBankSpec, bank_id: str | None, known: EncryptionStatus | None = None
     ) -> OpenBank:
-        """`bank_id` is the one in the status of the BackupBank; a bucket with another id is refused at the first use.
-        `known` is what that status says about the bank's keys; it overrides what the bucket says.
-
-        Raises InvalidSpec (SecretNotFound, SecretKeyMissing, BankKeyRetired, ...), Unavailable, Forbidden.
-        """
+        """Return the cached client of a bank. `bank_id` and `known` come from the BackupBank's status: a bucket with
+        another id is refused at first use, and `known` overrides what the bucket records about encryption keys. Raises
+        InvalidSpec (SecretNotFound, SecretKeyMissing, BankKeyRetired, ...), Unavailable, Forbidden."""
         access = self._access(namespace, spec, known)
         key = (namespace, spec.model_dump_json(), access.version, bank_id)
         return self._cache.get(key, lambda: self._open(spec, access, bank_id))
@@ -121,21 +119,21 @@ class Banks:
         known: EncryptionStatus | None = None,
         proven: StoreCapabilities | None = None,
     ) -> BankFound:
-        """Reads the state of the bank with a new client, so that no cache hides a change.
+        """Read the state of the bank with a new client, so that no cache hides a change.
 
-        `writer` is the id that we sign with. If `proven` is None the store is tested by writing; else
-        it is only read, except for the signature. Raises what `open` and `store_check.validate` raise. A store that is
-        full is no error if the bank already exists.
+        `writer` is the id of our writer marker. `proven` holds the store's tested capabilities: with it only the marker
+        is written, and without it the store is tested by writing. For `known`, see `open`. Raises what `open` and
+        `store_check.validate` raise. A full store is no error if the bank already exists.
         """
         access = self._access(namespace, spec, known)
         opened = self._open(spec, access, bank_id)
         try:
-            health, others, full = self._check_health(opened, writer, proven)
+            health, others, full_message = self._check_health(opened, writer, proven)
             bank_id = opened.bank.open().bank_id
             keys = opening(opened.bank.store, opened.bank.keys, access.newest_data_key)
             sizes = self._sizes.get((namespace, spec.s3.model_dump_json(), bank_id), SealSizes)
-            seals = opened.bank.within(SEALS_SECONDS)
-            counts = count(opened.bank.store, spec.site, sizes, opened.bank.keys, seals)
+            timed_store = opened.bank.within(SEALS_SECONDS)
+            counts = count(opened.bank.store, spec.site, sizes, opened.bank.keys, timed_store)
             self._sizes.shrink(lambda each: len(each.known), MOST_SEALS)
         finally:
             opened.store.close()
@@ -147,27 +145,27 @@ class Banks:
             problems=(*health.problems, *keys.problems),
             keys=replace(keys, removed_kek_ids=tuple(sorted({*access.removed_key_ids, *keys.removed_kek_ids}))),
             others=others,
-            full=full,
+            full=full_message,
             has_patches=opened.bank.has_patches,
         )
 
     def _check_health(
-        self, opened: OpenBank, writer: str, proven: StoreCapabilities | None
+        self, opened: OpenBank, writer: str, tested: StoreCapabilities | None
     ) -> tuple[BankHealth, OtherWriters, str | None]:
-        """Returns the health of the bank, who else writes to it, and the store's message if it is full."""
+        """Write our writer marker. Return the bank's health, its other writers, and the message of a full store."""
         bank, spec = opened.bank, opened.spec
         try:
-            if proven is None:
+            if tested is None:
                 health = validate(bank, spec.chunk_size_mib << 20)
             else:
-                health = read(bank, proven)
+                health = read(bank, tested)
             if bank.read_only:
                 return health, OtherWriters(), None
             with naming_missing_rights(bank):
-                spares = proven is not None and (bank.lock is not None or keeps_versions(opened.store))
-                return health, sign(opened.store, spec.site, writer, bank.now() if spares else None), None
+                is_versioned = tested is not None and (bank.lock is not None or keeps_versions(opened.store))
+                return health, sign(opened.store, spec.site, writer, bank.now() if is_versioned else None), None
         except StoreFull as error:
-            return read(bank, proven), OtherWriters(), error.message
+            return read(bank, tested), OtherWriters(), error.message
 
     def close(self) -> None:
         self._cache.clear()
@@ -199,16 +197,16 @@ class Banks:
             source += f" with {SESSION_TOKEN}, which expire unless something renews the Secret"
         return S3Credentials(access_key, secret_key, token or None, source), f"{secret.uid} {secret.resource_version}"
 
-    def _access(self, namespace: str, spec: BackupBankSpec, known: EncryptionStatus | None) -> BankAccess:
+    def _access(self, namespace: str, spec: BackupBankSpec, encryption: EncryptionStatus | None) -> BankAccess:
         credentials, credentials_version = self._credentials(namespace, spec)
         ca_file, ca_version = self._authority(namespace, spec)
         location = location_of(spec, ca_file)
         keks, keys_version = self._keys(namespace, spec)
-        known = known if spec.at is None else None  # `at` may have been moved back since
-        newest = None if known is None else known.newest_data_key_id
-        removed = () if known is None else tuple(known.removed_key_ids)
-        left = tuple(kek for kek in keks if kek.id not in removed)
-        if spec.encryption is not None and not left:
+        encryption = encryption if spec.at is None else None  # the status may be newer than `spec.at`
+        newest = None if encryption is None else encryption.newest_data_key_id
+        removed = () if encryption is None else tuple(encryption.removed_key_ids)
+        active_keks = tuple(kek for kek in keks if kek.id not in removed)
+        if spec.encryption is not None and not active_keks:
             # It must not be opened as a bank without keys: that would accept plain backups.
             raise InvalidSpec(
                 f"all keys in Secret {namespace}/{spec.encryption.key_secret_ref.name} were removed from the bank"
@@ -217,7 +215,7 @@ class Banks:
                 reason="BankKeyRetired",
             )
         version = f"{credentials_version} {ca_version} {keys_version} {newest} {removed}"
-        return BankAccess(location, credentials, left, version, newest, removed)
+        return BankAccess(location, credentials, active_keks, version, newest, removed)
 
     def _keys(self, namespace: str, spec: BackupBankSpec) -> tuple[tuple[KeyEncryptionKey, ...], str]:
         if spec.encryption is None:

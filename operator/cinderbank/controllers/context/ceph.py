@@ -1,6 +1,6 @@
 """Decides whether a namespace may use the operator's Ceph keys with its cloud.
 
-A key reaches the volumes of every project, and Cinder's answers alone say which image a job opens. So these answers must
+A key reaches the volumes of every project, and only Cinder's responses decide which image a job opens. So they must
 come from the Cinder that the administrator trusts, whatever the namespace's clouds.yaml says. See docs/security.md.
 """
 
@@ -19,12 +19,13 @@ from cinderbank.ports.ceph import CEPH_NOT_ALLOWED, CephAccess
 
 
 def ceph_keys(clusters: Sequence[CephCluster], namespace: str, cloud: Cloud, writes: bool) -> tuple[CephAccess, ...]:
-    """Implements `ports.ceph.CephKeys`. The files are read each time, so a new key needs no restart. A cluster that
-    cannot be used does not affect the others. One that lacks only a write key comes last, and is only searched."""
-    listed = [each for each in clusters if namespace in each.namespaces]
-    if not listed:
+    """Return the Ceph keys that a namespace may use with its cloud (`ports.ceph.CephKeys`); raise if there is none. The
+    files are read each time, so a new key needs no restart. An unusable cluster does not affect the others. A cluster
+    that lacks only a write key comes last, and is only searched."""
+    allowed = [each for each in clusters if namespace in each.namespaces]
+    if not allowed:
         raise _refused(f"namespace {namespace} is not among the namespaces of any Ceph cluster")
-    same_cloud = [each for each in listed if _keystone(each.auth_url) == _keystone(cloud.auth_url)]
+    same_cloud = [each for each in allowed if _keystone(each.auth_url) == _keystone(cloud.auth_url)]
     if not same_cloud:
         raise _refused(f"auth_url {cloud.auth_url} of {cloud.secret} is not the authURL of any Ceph cluster")
     keys, search_keys, errors = [], [], []
@@ -71,5 +72,5 @@ def _bare(pem: bytes) -> bytes:
     return re.sub(rb"[^!-~]", b"", pem)
 
 
-def _refused(why: str) -> Unsupported:
-    return Unsupported(f"{why} (see the chart's value ceph.clusters in docs/ceph.md)", reason=CEPH_NOT_ALLOWED)
+def _refused(problem: str) -> Unsupported:
+    return Unsupported(f"{problem} (see the chart's value ceph.clusters in docs/ceph.md)", reason=CEPH_NOT_ALLOWED)

@@ -35,15 +35,14 @@ from cinderbank.model import Condition, condition_of, merge_conditions
 from cinderbank.ports.clock import Clock, Identities
 
 MOST_MAKERS = 100_000
-"""The maximum number of backups whose makers are kept in memory: some 30 MiB."""
+"""This many cached backup origins take about 30 MiB."""
 
 CLUSTER = "kube-system"
 """The uid of this namespace is the usual id of a cluster: it exists as long as the cluster does."""
 
 
 def read_cluster_uid(api: KubeApi) -> str | None:
-    """Returns the uid of this cluster; None for an operator that may not read it, as it serves single namespaces. Raises
-    Unavailable, AuthRefused."""
+    """Return the cluster's uid; None if a namespaced operator may not read it. Raises Unavailable, AuthRefused."""
     try:
         raw = api.get(namespace_path(CLUSTER))
     except Forbidden:
@@ -62,7 +61,7 @@ class DeviceSettings:
 
 @dataclass
 class Context:
-    """What every reconciler uses: the API server, clouds, banks and jobs."""
+    """What every reconciler uses: the API server, clouds, banks and jobs. `collections` runs garbage collection."""
 
     api: KubeApi
     writer: StatusWriter
@@ -79,7 +78,7 @@ class Context:
     transfer_slots: int
     """Number of transfers that this operator runs at once."""
     retry_seconds: float
-    """The longest delay before an object is processed again that waits for something whose changes are not watched."""
+    """The longest retry delay of an object that waits for something that is not watched."""
     left: OrphanCleaner
     turns: RunQueue
     sets: SetIndex
@@ -89,12 +88,12 @@ class Context:
     claim_restores: RestoreIndex = field(default_factory=RestoreIndex)
     surveys: OwnerCache = field(default_factory=OwnerCache)
     makers: Cache[tuple[str, ...], BackupOrigin] = field(default_factory=lambda: Cache(MOST_MAKERS))
-    """What the manifests of backups say about their makers; see `controllers.ownership`."""
+    """Which namespace created each backup, according to its manifest; see `controllers.ownership`."""
     started_at: datetime | None = None
     """When this operator began to work."""
 
     def open_bank(self, namespace: str, name: str) -> OpenBank:
-        """Opens the bank of a BackupBank. Raises CinderbankError with a reason if it does not exist or cannot be used."""
+        """Open the bank of a BackupBank. Raises CinderbankError with a reason if it is missing or unusable."""
         raw = self.api.get(object_path(BACKUP_BANK, namespace, name))
         if raw is None:
             raise InvalidSpec(
@@ -106,20 +105,20 @@ class Context:
         status = BackupBankStatus.read(raw.get("status"), "status")
         ready, stalled = condition_of(status.conditions, "Ready"), condition_of(status.conditions, "Stalled")
         not_ready = ready is not None and ready.status == "False"
-        refused = refusal(
+        error = refusal(
             f"{namespace}/{name}",
             bank_id=status.bank_id,
             not_ready=(ready.reason, ready.message) if ready is not None and not_ready else None,
             stalled=stalled is not None and stalled.status == "True",
             deleting="deletionTimestamp" in raw["metadata"],
         )
-        if refused is not None:
+        if error is not None:
             if spec.copy_to is not None and not_ready:
-                refused.message += (
+                error.message += (
                     f". BackupBank {spec.copy_to.name} has copies of its backups: a VolumeRestore with"
                     " source.bank restores them"
                 )
-            raise refused
+            raise error
         return self.banks.open(namespace, spec, status.bank_id, status.encryption)
 
     def job_access(self, bank: OpenBank, cloud: Cloud | None = None, *, target: OpenBank | None = None) -> JobAccess:
@@ -133,6 +132,6 @@ class Context:
 
 
 def merged(raw: Raw, found: Iterable[facts.Condition], now: datetime) -> tuple[Condition, ...]:
-    """Converts `found` to conditions for the status of `raw`; unchanged conditions keep their transition times."""
+    """Convert `found` to conditions for the status of `raw`; unchanged conditions keep their transition times."""
     previous = (raw.get("status") or {}).get("conditions")
     return merge_conditions(found, previous, raw["metadata"].get("generation", 0), now)

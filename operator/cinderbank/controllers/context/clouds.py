@@ -41,12 +41,12 @@ class Cloud:
     project: str
     """Id of the project, region, and URL of Keystone."""
     has_endpoint_overrides: bool
-    """True if clouds.yaml overrides the endpoint of a service, so that the catalogue of Keystone is not used."""
+    """True if clouds.yaml overrides the endpoint of a service, so that the catalog of Keystone is not used."""
     origin: str
-    """Everything that decides which project of which cloud answers, and how its certificate is checked. Only Secrets that
-    agree in all of it share lists, so that none can read or forge those of another project."""
+    """A cache key of all settings that select the cloud and the project, and how the certificate is checked. Only
+    Secrets that agree in all of them share listings, so that none can read or forge those of another project."""
     whereabouts: str = ""
-    """Cloud, project and region, for people."""
+    """Cloud, project and region, formatted for messages."""
 
     @property
     def nova(self) -> OpenStackNova:
@@ -73,7 +73,7 @@ class Clouds:
         self._log_ins = LogIns(size)
 
     def open(self, namespace: str, secret_name: str, cloud_name: str) -> Cloud:
-        """Raises InvalidSpec (SecretNotFound, SecretKeyMissing, ...), AuthRefused, Unavailable, Forbidden."""
+        """Return cached clients. Raises InvalidSpec (SecretNotFound, ...), AuthRefused, Unavailable, Forbidden."""
         secret = need_secret(self._secrets, namespace, secret_name)
         if CLOUDS_YAML not in secret.data:
             raise InvalidSpec(
@@ -90,7 +90,7 @@ class Clouds:
             return self._cache.get(key, lambda: self._connect(secret, cloud_name, cacert))
 
     def projects(self) -> dict[str, tuple[OpenStackCinder, OpenStackGlance]]:
-        """Returns the clients of each project that is open."""
+        """Return the clients of each project that is open."""
         return {cloud.project: (cloud.cinder, cloud.glance) for cloud in self._cache.values()}
 
     def close(self) -> None:
@@ -107,8 +107,8 @@ class Clouds:
             paced=partial(self._budget.send, secret.namespace),
         )
         project_id = connection.session.get_project_id()
-        where = entry.model_dump(exclude={"name", "auth", "auth_type"})
-        origin = repr((project_id, connection.session.verify, where))
+        settings = entry.model_dump(exclude={"name", "auth", "auth_type"})
+        origin = repr((project_id, connection.session.verify, settings))
         lists = self._lists.get(origin, lambda: ProjectLists(self._budget.count))
         cinder, glance = OpenStackCinder(connection, lists), OpenStackGlance(connection, lists=lists)
         return Cloud(
@@ -120,11 +120,11 @@ class Clouds:
 
 
 def claims_refusal(cloud: Cloud, trusted_auth_urls: Collection[str]) -> str | None:
-    """Returns why volumes of this cloud must not become PersistentVolumes; None if they may.
+    """Return why volumes of this cloud must not become PersistentVolumes; None if they may.
 
     The cluster's Cinder CSI driver uses its own credentials to work on a PersistentVolume's volume. Anyone who can
     write the Secret could name a cloud of their own that returns ids of other people's volumes. So an administrator
-    lists the Keystone URLs that the driver uses, and the catalogue of that Keystone says where Cinder is.
+    lists the Keystone URLs that the driver uses, and the catalog of that Keystone says where Cinder is.
     """
     trusted = {url.rstrip("/") for url in trusted_auth_urls}
     where = f"{cloud.secret}, cloud {cloud.name!r}"

@@ -13,7 +13,7 @@ NOT_ALLOWED = "WebIdentityNotAllowed"
 
 @dataclass(frozen=True, slots=True)
 class AllowedRoles:
-    """What the administrator allows; see `config.Settings`. By default nothing."""
+    """The IAM roles and STS endpoints that the administrator allows, by default none; see `config.Settings`."""
 
     roles: tuple[str, ...] = ()
     """Each is NAMESPACE=ARN."""
@@ -21,18 +21,18 @@ class AllowedRoles:
     token_file: str = ""
 
     def identity(self, namespace: str, wanted: WebIdentityRole) -> WebIdentity:
-        """Raises InvalidSpec (WebIdentityNotAllowed), which names no role of another namespace."""
+        """Return the identity for an allowed role, or raise InvalidSpec, which names no role of another namespace."""
         if f"{namespace}={wanted.role_arn}" not in self.roles:
             raise InvalidSpec(
                 f"spec.s3.webIdentity.roleARN: namespace {namespace} may not use {wanted.role_arn}; an administrator can"
                 f" add it to the chart's value webIdentity.roles.{namespace} (CINDERBANK_WEB_IDENTITY_ROLES)",
                 reason=NOT_ALLOWED,
             )
-        asked = wanted.sts_endpoint
-        endpoint = next((each for each in self.sts_endpoints if not asked or each.rstrip("/") == asked.rstrip("/")), "")
+        url = wanted.sts_endpoint
+        endpoint = next((each for each in self.sts_endpoints if not url or each.rstrip("/") == url.rstrip("/")), "")
         if not endpoint:
             raise InvalidSpec(
-                f"spec.s3.webIdentity.stsEndpoint: the operator does not send its token to {asked or 'any STS'}; remove"
+                f"spec.s3.webIdentity.stsEndpoint: the operator does not send its token to {url or 'any STS'}; remove"
                 " the field, or an administrator can add the URL to the chart's value webIdentity.stsEndpoints"
                 " (CINDERBANK_STS_ENDPOINTS)",
                 reason=NOT_ALLOWED,

@@ -1,8 +1,8 @@
 """Cleans up in the cloud for objects whose namespace was deleted before they were finished.
 
-Kubernetes deletes the Secrets of a namespace with everything else, so an operator that starts later cannot clean up, and a
-cloud may be down for days. A namespace does not wait for that: PATIENCE after its deletion, an object is released. What it
-may have left is kept as a ConfigMap in the operator's own namespace, and is deleted once any Secret opens its project.
+Kubernetes deletes a namespace's Secrets too, so an operator that starts later cannot clean up, and a cloud may be down
+for days. A namespace does not wait for that: an object is released `CLEANUP_TIMEOUT` after its deletion. Its possible
+orphans are recorded in a ConfigMap in the operator's namespace, and deleted once any Secret opens their project.
 In the bank nothing is deleted: maintenance ends the session of a backup that nobody continues.
 """
 
@@ -39,8 +39,8 @@ LABEL = f"{GROUP}/left-in-cloud"
 
 
 class OrphanCleaner:
-    """`projects` returns the clients of each project that a Secret has opened; `count` is called with the number of objects
-    that may have left something."""
+    """Records and deletes orphaned cloud resources. `projects` returns the clients of each project that a Secret has
+    opened; `count` is called with the number of records."""
 
     def __init__(
         self,
@@ -60,12 +60,12 @@ class OrphanCleaner:
         self._count = count
 
     def keep(self, raw: Raw) -> None:
-        """Keeps and reports what a VolumeBackup or VolumeRestore may have left. Idempotent. Raises Unavailable."""
+        """Record and report the possible orphans of a VolumeBackup or VolumeRestore. Idempotent. Raises Unavailable."""
         metadata, status = raw["metadata"], raw.get("status") or {}
         outcome = status.get("outcome") or {}
-        is_claimed = raw["kind"] != VOLUME_BACKUP and not outcome.get("final") and self._leave_claim(VolumeRestore(raw))
+        is_in_use = raw["kind"] != VOLUME_BACKUP and not outcome.get("final") and self._leave_claim(VolumeRestore(raw))
         steps = {str(each.get("step")) for each in status.get("intents") or ()}
-        if outcome.get("final"):  # it is cleaned up, but an unanswered request may still create something
+        if outcome.get("final"):  # cleaned up, but a request without a response may still create something
             steps = {each for each in steps if each.startswith(intents.LOST)}
         if {each.removeprefix(intents.LOST) for each in steps}.isdisjoint(intents.MADE_IN_CLOUD):
             return
@@ -78,13 +78,13 @@ class OrphanCleaner:
             if raw["spec"].get("drill"):
                 images += f" {intents.drill_image_name(uid)}"
                 volume = intents.drill_volume_name(uid)
-            elif outcome.get("phase") == "Completed" or is_claimed:
+            elif outcome.get("phase") == "Completed" or is_in_use:
                 tag = ""  # the restored volume is the user's
-        seen = [" ".join((each["kind"], each["id"], each.get("name", ""))) for each in status.get("temporaries") or ()]
+        rows = [" ".join((each["kind"], each["id"], each.get("name", ""))) for each in status.get("temporaries") or ()]
         data = {
             "object": f"{raw['kind']} {metadata['namespace']}/{metadata['name']}",
             "project": status.get("project", ""),
-            "resources": ", ".join(seen),
+            "resources": ", ".join(rows),
             "tag": tag,
             "volume": volume,
             "images": images,
@@ -95,37 +95,37 @@ class OrphanCleaner:
             self._keep(f"left-{uid}-nodes", {**data, "project": nodes_project})
 
     def _leave_claim(self, restore: VolumeRestore) -> bool:
-        """Releases the claim of a swap, and takes a reservation back: a later namespace of this name would get the
-        volume. Returns True if the volume must stay, because a claim has it or may need it."""
-        asked, swap, about = restore.spec.target.persistent_volume_claim, restore.status.swap, restore.metadata
-        if asked is None or asked.mode in (None, ClaimMode.CREATE):
+        """Release the PVC of a rollback, and delete a reserved PersistentVolume, which a later namespace of this name
+        would otherwise get. Return True if the Cinder volume must stay, because a PVC has it or may need it."""
+        target, rollback, metadata = restore.spec.target.persistent_volume_claim, restore.status.swap, restore.metadata
+        if target is None or target.mode in (None, ClaimMode.CREATE):
             return False
-        claims = KubeClaims(self._api, about.namespace, None)
+        pvcs = KubeClaims(self._api, metadata.namespace, None)
         try:
-            claim = claims.find_claim(asked.name)
-            if claim and swap and claim.is_held and claim.uid == swap.claim_uid:
-                claims.hold_claim(claim, is_held=False)
-            is_swapping = swap is not None and swap.stage != SwapStage.RESERVED
-            is_needed = is_swapping and not is_leaving(self._api.get(namespace_path(about.namespace)))
-            if swap and restore.status.claim and is_swapping and not is_needed:
-                names = filter(None, (restore.status.claim.persistent_volume, swap.old_volume))
-                for kept in map(claims.find_persistent_volume, names):
-                    if kept and kept.is_reopened and kept.names_claim(about.namespace, asked.name):
-                        claims.close_volume(kept, about.uid)
-            volume = claims.find_persistent_volume(intents.persistent_volume_name(about.uid))
-            if volume is None or volume.restore_uid != about.uid:
+            pvc = pvcs.find_claim(target.name)
+            if pvc and rollback and pvc.is_held and pvc.uid == rollback.claim_uid:
+                pvcs.hold_claim(pvc, is_held=False)
+            is_replacing = rollback is not None and rollback.stage != SwapStage.RESERVED
+            is_needed = is_replacing and not is_leaving(self._api.get(namespace_path(metadata.namespace)))
+            if rollback and restore.status.claim and is_replacing and not is_needed:
+                names = filter(None, (restore.status.claim.persistent_volume, rollback.old_volume))
+                for pv in map(pvcs.find_persistent_volume, names):
+                    if pv and pv.is_reopened and pv.names_claim(metadata.namespace, target.name):
+                        pvcs.close_volume(pv, metadata.uid)
+            volume = pvcs.find_persistent_volume(intents.persistent_volume_name(metadata.uid))
+            if volume is None or volume.restore_uid != metadata.uid:
                 return False
             if volume.claim_uid or is_needed:
                 return True
-            claims.delete_persistent_volume(volume.name, volume.uid)
-        except Permanent as error:  # the namespace must end all the same
-            log.warning("the PVC %s and its reserved volume stay as they are: %s", asked.name, error.message)
+            pvcs.delete_persistent_volume(volume.name, volume.uid)
+        except Permanent as error:  # this must not block the deletion of the namespace
+            log.warning("the PVC %s and its reserved volume stay as they are: %s", target.name, error.message)
             return True
         return False
 
     def _keep(self, name: str, data: Mapping[str, str]) -> None:
         tag, images = data["tag"], data["images"]
-        about = {"name": name, "namespace": self._namespace, "labels": {LABEL: "true"}}
+        metadata = {"name": name, "namespace": self._namespace, "labels": {LABEL: "true"}}
         message = (
             f"{data['object']} was deleted with its namespace before its clean-up in the cloud was done. Project:"
             f" {data['project']}. Possibly remaining: {data['resources']}; volumes and snapshots with metadata"
@@ -135,21 +135,21 @@ class OrphanCleaner:
         if not tag:
             message += ", except for the restored volume and its PersistentVolume, which a workload may need"
         try:
-            made = self._api.create(
-                self._path, {"apiVersion": "v1", "kind": "ConfigMap", "metadata": about, "data": data}
+            record = self._api.create(
+                self._path, {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data}
             )
-            self._events.say(made, "LeftInCloud", message, warning=True)
+            self._events.say(record, "LeftInCloud", message, warning=True)
         except Conflict:
-            return  # an earlier tick has kept it
-        except Permanent as error:  # the namespace must end all the same
+            return  # an earlier reconciliation has recorded it
+        except Permanent as error:  # this must not block the deletion of the namespace
             message += f". This could not be recorded: {error.message}"
         log.warning("%s", message)
 
     def clean(self) -> float:
-        """Deletes what it can; returns the seconds until the next call. Raises what requests to the API server raise."""
-        kept, projects = list(self._api.list_all(self._path, f"{LABEL}=true")), self._projects()
-        self._count(len(kept))
-        for each in kept:
+        """Delete the orphans in all open projects; return the seconds until the next call. Raises API server errors."""
+        records, projects = list(self._api.list_all(self._path, f"{LABEL}=true")), self._projects()
+        self._count(len(records))
+        for each in records:
             if each["data"]["project"] in projects:
                 try:
                     self._clean(each, *projects[each["data"]["project"]])
@@ -161,15 +161,15 @@ class OrphanCleaner:
                     )
         return INTERVAL_SECONDS
 
-    def _clean(self, kept: Raw, cinder: Cinder, glance: Glance) -> None:
-        data = kept["data"]
+    def _clean(self, record: Raw, cinder: Cinder, glance: Glance) -> None:
+        data = record["data"]
         key, _, value = data["tag"].partition("=")
-        late = datetime.fromisoformat(data["since"]) + timedelta(seconds=intents.LATE_SECONDS)
+        deadline = datetime.fromisoformat(data["since"]) + timedelta(seconds=intents.LATE_SECONDS)
         # A copy that somebody made may have our tag, too: see restore/drill.py.
         volumes = [
             each
             for each in (cinder.volumes_tagged(key, value) if key else ())
-            if each.created_at and each.created_at < late and data["volume"] in ("", each.name)
+            if each.created_at and each.created_at < deadline and data["volume"] in ("", each.name)
         ]
         snapshots = cinder.snapshots_tagged(key, value) if key else ()
         images = still_there(image for name in data["images"].split() for image in glance.images_named(name))
@@ -178,8 +178,8 @@ class OrphanCleaner:
         deletes += [partial(cinder.delete_volume, each.id) for each in volumes]
         deletes += [partial(cinder.delete_snapshot, each.id) for each in snapshots if not volumes]
         for delete in deletes:
-            with suppress(Conflict, Permanent):  # another one of them still uses it, or somebody protects it
+            with suppress(Conflict, Permanent):  # another orphan still depends on it, or somebody protects it
                 delete()
-        if not (volumes or snapshots or images) and self._clock.now() > late:
-            self._api.delete(f"{self._path}/{kept['metadata']['name']}", kept["metadata"]["uid"])
+        if not (volumes or snapshots or images) and self._clock.now() > deadline:
+            self._api.delete(f"{self._path}/{record['metadata']['name']}", record["metadata"]["uid"])
             log.info("no resource of %s is left in the cloud", data["object"])

@@ -1,4 +1,4 @@
-"""Shares the survey of a bank among all policies and VolumeBackups that use it, and limits how often it is read."""
+"""Shares the scan for the owners of a bank's backups among all policies and VolumeBackups, and limits its rate."""
 
 from __future__ import annotations
 
@@ -13,9 +13,8 @@ from cinderbank.kube.inventory import Inventory
 from cinderbank.policy.adoption import group_of
 
 INTERVAL = timedelta(hours=1)
-"""Between two rounds. After the first, a round costs three LISTs for 1000 backups."""
+"""After the first scan, each costs three LISTs per 1000 backups."""
 GAP = timedelta(seconds=2)
-"""Between two slices."""
 UNUSED = timedelta(hours=24)
 
 
@@ -31,36 +30,36 @@ class _Shared:
 class ScanResult:
     survey: OwnerScan
     is_recent: bool
-    """True if the survey is complete, and as new as was asked for."""
+    """True if the scan is complete, and as recent as requested."""
     has_read: bool
-    """True if this caller has read a slice and more are left. It should come back after GAP; the others need not."""
+    """True if this caller has read a slice and more remain. Only it needs to call again, after `SCAN_SLICE_DELAY`."""
 
 
 class OwnerCache:
-    """Thread-safe."""
+    """Holds one `OwnerScan` for each bank. Thread-safe."""
 
     def __init__(self) -> None:
         self._shared: dict[Hashable, _Shared] = {}
         self._lock = threading.Lock()
 
     def of(self, bank: StoredBank, inventory: Inventory, now: datetime, since: datetime) -> ScanResult:
-        """Returns the survey of a bank, after reading one slice if one is due. It is recent if it was begun at `since` or
-        later. Raises what the store raises."""
-        # BackupBanks share it only if they can read the same.
+        """Return the owner scan of a bank, after reading one slice if one is due. The scan is recent if it began at
+        `since` or later. Raises what the store raises."""
+        # BackupBanks share a scan only if they can read the same backups.
         place = bank.store.where(), bank.open().bank_id, bank.site, bank.accepts_plain, *(each.id for each in bank.keks)
         with self._lock:
             self._shared = {key: each for key, each in self._shared.items() if now - each.wanted_at < UNUSED}
             shared = self._shared.setdefault(place, _Shared(now))
             shared.wanted_at = now
-        survey, since, has_read = shared.survey, min(since, now), False
-        is_due = survey.is_reading or survey.as_of is None or not max(since, now - INTERVAL) <= survey.as_of <= now
+        scan, since, has_read = shared.survey, min(since, now), False
+        is_due = scan.is_reading or scan.as_of is None or not max(since, now - INTERVAL) <= scan.as_of <= now
         if is_due and (shared.read_at is None or abs(now - shared.read_at) >= GAP) and shared.lock.acquire(False):
             try:
                 shared.read_at = now
-                stored = inventory.committed(bank.site)
-                survey.advance(bank, stored.__contains__, now)
+                committed = inventory.committed(bank.site)
+                scan.advance(bank, committed.__contains__, now)
                 has_read = True
             finally:
                 shared.lock.release()
-        is_recent = survey.as_of is not None and survey.as_of >= since
-        return ScanResult(survey, is_recent, has_read and (survey.is_reading or not is_recent))
+        is_recent = scan.as_of is not None and scan.as_of >= since
+        return ScanResult(scan, is_recent, has_read and (scan.is_reading or not is_recent))

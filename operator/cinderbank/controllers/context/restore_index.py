@@ -1,6 +1,6 @@
-"""Knows from the watch which VolumeRestores have a claim as their target, and wakes those that wait for each other.
+"""Indexes the VolumeRestores that have a PVC as their target, and wakes those that wait for each other.
 
-It may be out of date. That delays a swap, and never hurries one: stages only move forward.
+The index comes from the watch and may be stale. That can only delay a rollback, because stages only move forward.
 """
 
 from __future__ import annotations
@@ -14,21 +14,21 @@ from cinderbank.kube.objects import VOLUME_RESTORE, Key, Raw
 from cinderbank.restore.pvc_state import ClaimMode, Peer, SwapSet, SwapStage
 
 _Group = tuple[str, str, str]
-"""Namespace, `claim` or `set`, and its name."""
+"""The namespace, the literal `claim` or `set`, and the name of the PVC or set."""
 
 
 @dataclass(eq=False, repr=False)
 class RestoreIndex:
-    """Thread-safe."""
+    """The restores into PVCs, by PVC and by set. Thread-safe."""
 
     _wake: Callable[[Key], None] = lambda key: None
     _peers: dict[Key, tuple[Peer, int]] = field(default_factory=dict, init=False)
-    """With the resourceVersion, as a list may bring an older version than the watch."""
+    """Each restore with its resourceVersion, as a list may return an older version than the watch."""
     _groups: dict[_Group, set[Key]] = field(default_factory=dict, init=False)
     _lock: threading.Lock = field(default_factory=threading.Lock, init=False)
 
     def see(self, key: Key, raw: Raw) -> None:
-        """Takes an object of any kind."""
+        """Index a restore into a PVC, and wake its peers if it has changed. Ignore any other object."""
         peer = _peer(key, raw) if key.kind == VOLUME_RESTORE else None
         if peer is None:
             return
@@ -55,12 +55,12 @@ class RestoreIndex:
                     del self._groups[group]
 
     def of_claim(self, namespace: str, claim: str) -> dict[Key, Peer]:
-        """The restores into the claim of this name, finished ones too."""
+        """Return the restores into the PVC of this name, including finished ones."""
         with self._lock:
             return {each: self._peers[each][0] for each in self._groups.get((namespace, "claim", claim), ())}
 
     def peers(self, namespace: str, claim: str, set_name: str) -> list[Peer]:
-        """The restores with this claim, and those with this set."""
+        """Return the restores into the PVC named `claim` and the members of the set, sorted by name."""
         with self._lock:
             groups = (
                 self._groups.get(each, ()) for each in ((namespace, "claim", claim), (namespace, "set", set_name))
@@ -68,7 +68,7 @@ class RestoreIndex:
             return sorted((self._peers[each][0] for each in set().union(*groups)), key=lambda each: each.name)
 
     def count_swapping(self) -> int:
-        """The number of restores that may have deleted their claim, and have not ended."""
+        """Return the number of unfinished rollbacks that may have deleted their PVC."""
         with self._lock:
             stages = [peer.stage for peer, _ in self._peers.values() if not peer.outcome]
         return sum(stage not in (None, SwapStage.RESERVED) for stage in stages)
@@ -84,17 +84,17 @@ def _groups_of(key: Key, peer: Peer) -> list[_Group]:
 
 
 def _peer(key: Key, raw: Raw) -> Peer | None:
-    found = VolumeRestore(raw)
-    claim, status = found.spec.target.persistent_volume_claim, found.status
-    if claim is None or found.spec.dry_run:
+    restore = VolumeRestore(raw)
+    pvc, status = restore.spec.target.persistent_volume_claim, restore.status
+    if pvc is None or restore.spec.dry_run:
         return None
     return Peer(
         name=key.name,
         uid=key.uid,
         created=raw["metadata"].get("creationTimestamp", ""),
-        claim=claim.name,
-        mode=claim.mode or ClaimMode.CREATE,
-        set=SwapSet(claim.set.name, claim.set.size) if claim.set else None,
+        claim=pvc.name,
+        mode=pvc.mode or ClaimMode.CREATE,
+        set=SwapSet(pvc.set.name, pvc.set.size) if pvc.set else None,
         stage=status.swap.stage if status.swap else None,
         outcome=status.outcome.phase if status.outcome else "",
         is_final=bool(status.outcome and status.outcome.final),

@@ -13,19 +13,17 @@ from cinderbank.kube.client import KubeSecrets, Secret
 from cinderbank.process import write_secret_files
 
 AUTHORITY_BYTES = 512 << 10
-"""Maximum size of one CA file: twice the complete CA bundle of a system."""
+"""Twice the complete CA bundle of a system."""
 
 AUTHORITIES_BYTES = 16 << 20
-"""Maximum size of all CA files together."""
 
 
 def authority_file(folder: Path, content: bytes) -> Path:
-    """Writes CA certificates to a file that is named by their content, and returns its path. Call it in every
-    reconciliation: each new socket reads the file, and when all files together exceed AUTHORITIES_BYTES, those not
-    requested for the longest time are deleted. The limit is there because temporary files share one small file system,
-    and a project can change its Secret as often as it likes.
+    """Write CA certificates to a file named by their hash, and return its path. Raises InvalidSpec if too long.
 
-    Raises InvalidSpec if the content is too long.
+    Call this in every reconciliation: each new socket reads the file, and the least recently requested files are
+    deleted beyond `MAX_CA_TOTAL_BYTES`. The limit exists because temporary files share one small file system, and a
+    project can change its Secret as often as it likes.
     """
     if len(content) > AUTHORITY_BYTES:
         raise InvalidSpec(
@@ -42,7 +40,7 @@ def authority_file(folder: Path, content: bytes) -> Path:
 
 
 def _write_atomically(path: Path, content: bytes) -> None:
-    """Other threads never see a partly written file, even when the disk is full."""
+    """Write a file so that other threads never see a part of it, even when the disk is full."""
     new = path.with_suffix(f".{threading.get_ident()}")
     try:
         write_secret_files(path.parent, {new.name: content})
@@ -56,10 +54,10 @@ def _delete_oldest(folder: Path) -> None:
     for path in folder.glob("*.pem"):
         with suppress(FileNotFoundError):  # another thread does the same
             files.append((path.stat(), path))
-    left_bytes = AUTHORITIES_BYTES
-    for found, path in sorted(files, key=lambda file: file[0].st_mtime_ns, reverse=True):
-        left_bytes -= found.st_size
-        if left_bytes < 0:
+    remaining_bytes = AUTHORITIES_BYTES
+    for stat, path in sorted(files, key=lambda file: file[0].st_mtime_ns, reverse=True):
+        remaining_bytes -= stat.st_size
+        if remaining_bytes < 0:
             path.unlink(missing_ok=True)
 
 

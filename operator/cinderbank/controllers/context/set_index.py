@@ -1,6 +1,6 @@
-"""Knows the members of all sets from the watch, and wakes them when another member has moved on.
+"""Indexes the members of all backup sets from the watch, and wakes them when another member changes.
 
-It may be out of date. That delays a set, but never makes a snapshot count as consistent: see backup/set_rules.py.
+The index may be stale. That delays a set, but never makes a snapshot count as consistent: see backup/set_rules.py.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from cinderbank.runs.state import Transport
 
 STUCK_FAILURES = 3
 STUCK_BACK_OFF = timedelta(seconds=15)
-"""An application is not kept frozen for a retry that is further away."""
+"""A member whose retry is further away counts as stuck, so that the application is not kept frozen for it."""
 
 
 @dataclass(slots=True, eq=False)
@@ -43,7 +43,7 @@ class _Set:
 
 
 class SetIndex:
-    """Thread-safe."""
+    """The members of each backup set. Thread-safe."""
 
     def __init__(self, wake: Callable[[Key], None]) -> None:
         self._wake = wake
@@ -54,7 +54,7 @@ class SetIndex:
         self._lock = threading.Lock()
 
     def see(self, key: Key, raw: Raw) -> None:
-        """Stores the state of a VolumeBackup with spec.set or spec.hooks."""
+        """Index a VolumeBackup that has spec.set or spec.hooks."""
         metadata, spec, member = raw["metadata"], raw["spec"], _member(raw)
         version, labels = int(metadata["resourceVersion"]), metadata.get("labels") or {}
         project = _text(key.namespace, spec.get("cloudCredentialsRef"))
@@ -84,12 +84,12 @@ class SetIndex:
         self._unfinished.discard(ours)
         if not all(each.is_finished for each in ours.members.values()):
             self._unfinished.add(ours)
-        # A leader concerns all members. Any other member concerns only the leader, or the one that will lead.
-        new = [each for each, of in ours.members.items() if not of.leader and of.is_active]
-        next_leader = min(new, key=lambda each: each.name, default=None)
-        for each, of in ours.members.items():
-            listens = not of.is_finished and (of.stage is not Stage.DONE or of.is_ending)
-            if each != key and listens and (member.leads or of.leads or each == next_leader):
+        # A change of the leader wakes all members. Any other change wakes only the leader or the next leader.
+        candidates = [each for each, other in ours.members.items() if not other.leader and other.is_active]
+        next_leader = min(candidates, key=lambda each: each.name, default=None)
+        for each, other in ours.members.items():
+            is_waiting = not other.is_finished and (other.stage is not Stage.DONE or other.is_ending)
+            if each != key and is_waiting and (member.leads or other.leads or each == next_leader):
                 self._wake(each)
 
     def members(self, key: Key) -> Sequence[Member]:
@@ -97,13 +97,13 @@ class SetIndex:
             return sorted(self._set_of(key).members.values(), key=lambda each: each.name)
 
     def ahead(self, key: Key, queued: Mapping[Key, int]) -> Sequence[Member]:
-        """The unfinished backups that are older or have begun. A released interface: `Reservations` orders them now."""
+        """Return the unfinished backups that are older or have begun. Kept for compatibility; see `Reservations`."""
         with self._lock:
             ours = self._set_of(key)
             others = (each for each in self._unfinished if each.project == ours.project and each is not ours)
-            first = (each for each in others if each.order < ours.order or each.has_begun())
-            plain = [Member(each.name, size_gib=gib) for each, gib in queued.items() if each not in self._seen]
-            return plain + [member for each in first for member in each.members.values() if not member.is_finished]
+            earlier = (each for each in others if each.order < ours.order or each.has_begun())
+            single = [Member(each.name, size_gib=gib) for each, gib in queued.items() if each not in self._seen]
+            return single + [member for each in earlier for member in each.members.values() if not member.is_finished]
 
     def run_is_snapshotting(self, key: Key) -> bool:
         with self._lock:
@@ -145,15 +145,15 @@ def _member(raw: Raw) -> Member:
     metadata, status = raw["metadata"], raw.get("status") or {}
     failures, error, memory = status.get("failures", 0), status.get("lastError") or {}, None
     if "set" in status:
-        with suppress(InvalidSpec):  # its own tick reports that
+        with suppress(InvalidSpec):  # the member's own reconciliation reports that
             memory = SetStatus.read(status["set"], "status.set").to(SetMemory)
     if error.get("reason") == QUOTA_TOO_SMALL:
-        failures = 0  # that is about the whole set, so another leader would not help
+        failures = 0  # this error concerns the whole set, so another leader would not help
     is_lasting = not error.get("retryable") or error.get("reason") == OverQuota.default_reason
     with suppress(KeyError, TypeError, ValueError):
         back_off = datetime.fromisoformat(status["nextTryTime"]) - datetime.fromisoformat(error["time"])
         is_lasting = is_lasting or back_off > STUCK_BACK_OFF
-    if failures:  # each unanswered request is waited for, and that resets the count of failures
+    if failures:  # waiting for a request without a response resets the count of failures
         lost = (each for each in status.get("intents") or () if each.get("step") == intents.LOST + intents.SNAPSHOT)
         is_lasting = is_lasting or any(each.get("tries", 0) > 1 for each in lost)
     return Member(

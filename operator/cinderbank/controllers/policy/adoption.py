@@ -1,4 +1,4 @@
-"""What a policy learns from its bank and from Cinder about the past: backups without an object, and volumes that are gone."""
+"""Finds a policy's orphans, which are backups in the bank without a VolumeBackup, and its volumes that are gone."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ from cinderbank.policy.volume_selection import REPEAT_LABEL, labels_of
 from cinderbank.ports.bank import BackupDescription
 
 BATCH = 20
-"""Maximum number of backups that one tick adopts, and of volumes that it asks Cinder about."""
+"""Maximum number of backups that one reconciliation adopts, and of volumes that it looks up in Cinder."""
 
 
 def recall(
@@ -48,121 +48,122 @@ def recall(
     volumes: Sequence[VolumeFacts],
     selected: Sequence[VolumeFacts],
 ) -> Recalled:
-    """Finds the backups of the policy that have no object, and adopts some if it asks for that. Errors are returned."""
-    found, asked = Recalled(), tick.spec.retention
+    """Find the policy's backups that have no VolumeBackup; adopt a batch if the spec says so. Errors are returned."""
+    result, spec = Recalled(), tick.spec.retention
     try:
         bank = present(context.open_bank(tick.key.namespace, tick.spec.template.spec.bank_ref.name).bank)
-        quiet_at = silent_at(rules, tick.children) if asked.adopt == "Prune" else None
+        quiet_at = silent_at(rules, tick.children) if spec.adopt == "Prune" else None
         since = max(tick.since, quiet_at) if quiet_at is not None and quiet_at <= tick.now else tick.since
-        seen = context.surveys.of(bank, context.inventory, tick.now, since)
-        survey, as_of = seen.survey, seen.survey.as_of
+        cached = context.surveys.of(bank, context.inventory, tick.now, since)
+        scan, as_of = cached.survey, cached.survey.as_of
         if as_of is None or as_of < min(tick.since, tick.now):
-            return Recalled(is_reading=seen.has_read)
-        survey.forget(each.stored[1] for each in tick.children if each.stored)
+            return Recalled(is_reading=cached.has_read)
+        scan.forget(each.stored[1] for each in tick.children if each.stored)
         owner = _owner(context, tick, volumes, selected)
         groups = {"", group_of_policy(owner.name), group_of(owner.backup_name or "")}
-        left = left_of(owner, bank.site, (each for group in groups for each in survey.group(group)))
-        found = Recalled(left, is_reading=seen.has_read)
-        quiet_at = silent_at(rules, (*tick.children, *left.ours))
-        if asked.adopt is None or quiet_at is None:
-            return found
+        orphans = left_of(owner, bank.site, (each for group in groups for each in scan.group(group)))
+        result = Recalled(orphans, is_reading=cached.has_read)
+        quiet_at = silent_at(rules, (*tick.children, *orphans.ours))
+        if spec.adopt is None or quiet_at is None:
+            return result
         _require_alone(context, tick)
-        found = replace(found, is_alone=as_of >= quiet_at)
-        held = outlived(retention, left.ours, tick.children, rules.timetable.zone)
-        return replace(found, adopted=_adopt(context, objects, tick, bank, survey, left, held))
+        result = replace(result, is_alone=as_of >= quiet_at)
+        held = outlived(retention, orphans.ours, tick.children, rules.timetable.zone)
+        return replace(result, adopted=_adopt(context, objects, tick, bank, scan, orphans, held))
     except CinderbankError as error:
-        return replace(found, error=error)
+        return replace(result, error=error)
 
 
-def _owner(context: Context, tick: Tick, volumes: Sequence[VolumeFacts], selected: Sequence[VolumeFacts]) -> Owner:
-    key, others = tick.key, context.inventory.of_namesakes(tick.key)
-    own = {*(each.id for each in selected), *(each.volume_id for each in tick.children)}
+def _owner(context: Context, state: Tick, volumes: Sequence[VolumeFacts], selected: Sequence[VolumeFacts]) -> Owner:
+    key, others = state.key, context.inventory.of_namesakes(state.key)
+    own = {*(each.id for each in selected), *(each.volume_id for each in state.children)}
     known = own | _sources(selected)
     contested = known if others is None else others | _sources(each for each in volumes if each.id in others)
-    return Owner(key.namespace, key.name, tick.spec.template.spec.backup_name, known, contested, known - own)
+    return Owner(key.namespace, key.name, state.spec.template.spec.backup_name, known, contested, known - own)
 
 
 def _sources(volumes: Iterable[VolumeFacts]) -> set[VolumeId]:
-    marks = lineage.ORIGIN, lineage.RESTORED_FROM
-    return {VolumeId(each.metadata[mark]) for each in volumes for mark in marks if mark in each.metadata}
+    keys = lineage.ORIGIN, lineage.RESTORED_FROM
+    return {VolumeId(each.metadata[key]) for each in volumes for key in keys if key in each.metadata}
 
 
-def _require_alone(context: Context, tick: Tick) -> None:
-    name = tick.spec.template.spec.bank_ref.name
-    if BackupBank(context.api.get(object_path(BACKUP_BANK, tick.key.namespace, name))).holds(SITE_SHARED):
+def _require_alone(context: Context, state: Tick) -> None:
+    name = state.spec.template.spec.bank_ref.name
+    if BackupBank(context.api.get(object_path(BACKUP_BANK, state.key.namespace, name))).holds(SITE_SHARED):
         raise InvalidSpec(
             f"another operator writes to BackupBank {name} with the same site name, and may depend on the earlier"
             " backups: none is adopted, and no adopted one is deleted. Its SiteShared condition explains what to do",
             reason="SiteNameShared",
         )
-    ownership = Ownership(context, tick.key.namespace, name)
-    if why := ownership.other_writer or ownership.concurrent_writer:
-        raise InvalidSpec(f"no earlier backup is adopted, and no adopted one is deleted: {why}", reason=NOT_OWNER)
+    ownership = Ownership(context, state.key.namespace, name)
+    if reason := ownership.other_writer or ownership.concurrent_writer:
+        raise InvalidSpec(f"no earlier backup is adopted, and no adopted one is deleted: {reason}", reason=NOT_OWNER)
 
 
 def _adopt(
     context: Context,
     objects: PolicyObjects,
-    tick: Tick,
+    state: Tick,
     bank: StoredBank,
-    survey: OwnerScan,
-    left: Left,
+    scan: OwnerScan,
+    orphans: Left,
     held: Collection[str],
 ) -> int:
-    """Returns the number of new VolumeBackups. Those to hold come first: among fewer backups they would not stand out."""
-    taken = {each.name for each in tick.children}
-    free = {each.name: each for each in left.ours if each.name not in taken}
-    due = sorted(free.values(), key=lambda each: (each.name in held, each.run_at), reverse=True)[:BATCH]
-    stored = context.inventory.committed(bank.site) if due else ()
-    runs = Counter(each.run_at for each in (*left.ours, *tick.children))
-    for child in due:
+    """Create VolumeBackups for a batch of orphans, and return its size. Those in `held` get spec.hold. They come first,
+    because among fewer orphans they would no longer be recognized as having outlived the retention rules."""
+    taken = {each.name for each in state.children}
+    adoptable = {each.name: each for each in orphans.ours if each.name not in taken}
+    batch = sorted(adoptable.values(), key=lambda each: (each.name in held, each.run_at), reverse=True)[:BATCH]
+    committed = context.inventory.committed(bank.site) if batch else ()
+    runs = Counter(each.run_at for each in (*orphans.ours, *state.children))
+    for child in batch:
         backup_id = BackupId(child.uid)
-        about = None if backup_id in stored else bank.find(backup_id, bank.site)
-        if about is None:
-            survey.forget([backup_id])
+        backup = None if backup_id in committed else bank.find(backup_id, bank.site)
+        if backup is None:
+            scan.forget([backup_id])
             continue
         repeat = {} if child.attempt is None else {REPEAT_LABEL: child.attempt.to_label()}
-        labels = labels_of(tick.key.name, child.volume_id, child.run_at)
-        spec = _spec(tick, about, runs[child.run_at]) | {"hold": child.name in held}
-        others = tick.spec.template.to_labels() | repeat
-        objects.create(VOLUME_BACKUP, tick.key, child.name, others, labels, spec, lineage.run_tags(about.tags))
-    if due:
-        count = sum(each.name in held for each in due)
+        labels = labels_of(state.key.name, child.volume_id, child.run_at)
+        spec = _spec(state, backup, runs[child.run_at]) | {"hold": child.name in held}
+        extra = state.spec.template.to_labels() | repeat
+        objects.create(VOLUME_BACKUP, state.key, child.name, extra, labels, spec, lineage.run_tags(backup.tags))
+    if batch:
+        count = sum(each.name in held for each in batch)
         holds = f"; {count} are held, because the retention rules would already have deleted them" if count else ""
         context.events.say(
-            tick.raw, "BackupsAdopted", f"{len(due)} backups in the bank are adopted as VolumeBackups{holds}"
+            state.raw, "BackupsAdopted", f"{len(batch)} backups in the bank are adopted as VolumeBackups{holds}"
         )
-    return len(due)
+    return len(batch)
 
 
-def _spec(tick: Tick, about: BackupDescription, run_size: int) -> dict[str, object]:
-    """Never with the template's deletionPolicy, hooks or copies: the object only describes what the bank has."""
-    template, tags = tick.spec.template.spec, about.tags
+def _spec(state: Tick, backup: BackupDescription, run_size: int) -> dict[str, object]:
+    """Return the spec that adopts a backup. It omits the template's deletionPolicy, hooks and copies on purpose."""
+    template, tags = state.spec.template.spec, backup.tags
     own = [(k, v) for k, v in tags.items() if 0 < len(k) <= 63 and len(v) <= 255 and not k.startswith("cinderbank.io/")]
     spec: dict[str, object] = {
-        "source": {"volumeID": about.volume_id},
-        "backupID": about.backup_id,
+        "source": {"volumeID": backup.volume_id},
+        "backupID": backup.backup_id,
         "cloudCredentialsRef": template.cloud_credentials_ref.dump(),
         "bankRef": template.bank_ref.dump(),
         "tags": dict(own[:32]),
     }
-    if about.backup_name:
-        spec["backupName"] = about.backup_name[:255]
-    if lineage.SERVER_ID_TAG not in tags and (server := Server.from_text(about.server)) is not None:
+    if backup.backup_name:
+        spec["backupName"] = backup.backup_name[:255]
+    if lineage.SERVER_ID_TAG not in tags and (server := Server.from_text(backup.server)) is not None:
         spec["server"] = server.dump()
     if SET_TAG in tags:
-        # An earlier release did not record the size; that of the run is never too small.
+        # An earlier release did not record the size of the set. The size of the run is an upper bound.
         size = tags.get(lineage.SET_SIZE_TAG, "")[:3]
         with suppress(InvalidSpec):
-            asked = {"name": tags[SET_TAG], "size": int(size) if size.isdecimal() else min(run_size, MOST_MEMBERS)}
-            spec["set"] = BackupSet.read(asked, "spec.set").dump()
+            raw_set = {"name": tags[SET_TAG], "size": int(size) if size.isdecimal() else min(run_size, MOST_MEMBERS)}
+            spec["set"] = BackupSet.read(raw_set, "spec.set").dump()
     return spec
 
 
 def gone_since(
     context: Context, tick: Tick, volumes: Sequence[VolumeFacts], coverage: Coverage
 ) -> dict[VolumeId, datetime]:
-    """Returns the volumes whose backups will expire, and when Cinder first said that they are gone."""
+    """Return the volumes whose backups will expire, and when Cinder first reported each as gone."""
     cloud = open_cloud(context, tick.project)
     missing = may_expire(volumes, tick.children, coverage, cloud.project)
     known = {each.volume_id: min(each.since_time, tick.now) for each in tick.before.gone_volumes or ()}
@@ -172,7 +173,7 @@ def gone_since(
 
 
 def confirm_gone(context: Context, tick: Tick, volumes: Collection[VolumeId]) -> None:
-    """Asks Cinder once more, just before backups are deleted. Raises Unavailable if it has one of the volumes."""
+    """Raise Unavailable if Cinder has one of the volumes. Call this just before their backups are deleted."""
     for each in volumes:
         if open_cloud(context, tick.project).cinder.find_volume(each) is not None:
             message = f"Cinder does not list volume {each}, but the volume exists; its backups do not expire"

@@ -16,25 +16,25 @@ from cinderbank.policy.volume_selection import child_name
 
 
 def divide(volumes: Sequence[VolumeId], servers: Iterable[ServerFacts], *, has_hooks: bool) -> list[list[VolumeId]]:
-    """Returns the volumes of each set. Only a server with more than MOST_MEMBERS volumes is split."""
+    """Return the volumes of each set. Only a server with more than `MOST_MEMBERS` volumes is split."""
     server_of = {volume_id: each.id for each in reversed([*servers]) for volume_id in each.volume_ids}
     groups: dict[str, list[VolumeId]] = {}
     for volume_id in volumes:
         groups.setdefault(server_of.get(volume_id, volume_id), []).append(volume_id)
-    own: list[list[VolumeId]] = []
+    dedicated: list[list[VolumeId]] = []
     shared: list[list[VolumeId]] = []
     for group in groups.values():
         if len(group) > (MOST_MEMBERS if has_hooks else 1):
-            own += [group[first : first + MOST_MEMBERS] for first in range(0, len(group), MOST_MEMBERS)]
+            dedicated += [group[first : first + MOST_MEMBERS] for first in range(0, len(group), MOST_MEMBERS)]
         elif shared and len(shared[-1]) + len(group) <= MOST_MEMBERS:
             shared[-1] += group
         else:
             shared.append(group)
-    return own + shared
+    return dedicated + shared
 
 
 def units_of(volumes: Sequence[VolumeId], servers: Iterable[ServerFacts], *, has_hooks: bool) -> list[list[VolumeId]]:
-    """Groups the volumes that need each other: all if there are hooks, else those of servers that share a volume."""
+    """Group the volumes that need each other: all if there are hooks, else those of servers that share a volume."""
     if has_hooks:
         return [list(volumes)]
     unit_of = {each: [each] for each in volumes}
@@ -51,17 +51,15 @@ def sets_of(
     left_out: Collection[VolumeId],
     units: Sequence[Sequence[VolumeId]] = (),
 ) -> dict[VolumeId, BackupSet | None]:
-    """Returns spec.set for each volume, set by set. `units` are those of the whole selection.
-
-    A set is partial unless it has all volumes of its unit; those that need no other count as one unit here. The only
-    volume of a run gets no set, unless it needs others.
-    """
+    """Return spec.set for each volume, ordered by set. `units` are the consistency groups of the whole selection. A set
+    is partial unless it has all volumes of its group; all independent volumes count as one group here. The only volume
+    of a run gets no set, unless it needs others."""
     sizes = {each: len(unit) for unit in units if len(unit) > 1 for each in unit}
     singles = sum(len(unit) == 1 for unit in units)
-    found: dict[VolumeId, BackupSet | None] = {}
+    specs: dict[VolumeId, BackupSet | None] = {}
     for volumes in divided:
         if members := [each for each in volumes if each not in left_out]:
             partial = len(members) < max(len(volumes), *(sizes.get(each, singles) for each in members))
             name = child_name(policy, volumes[0], run_at)
-            found |= dict.fromkeys(members, BackupSet(name=name, size=len(members), partial=partial or None))
-    return found if len(found) > 1 or found.keys() & sizes else dict.fromkeys(found)
+            specs |= dict.fromkeys(members, BackupSet(name=name, size=len(members), partial=partial or None))
+    return specs if len(specs) > 1 or specs.keys() & sizes else dict.fromkeys(specs)

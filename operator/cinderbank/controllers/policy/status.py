@@ -47,7 +47,7 @@ from cinderbank.runs.conditions import blocked, ready, retrying, stalled
 # | on schedule, suspended | True | False | False | Current |
 # | a run is active | True | False | False | Current |
 # | a backup failed once or is lost; hooks failed (the reason says so) | True | False | False | Current |
-# | cloud, bank, Secret or claims cannot be read | False | True | False | InProgress |
+# | cloud, bank, Secret or PVCs cannot be read | False | True | False | InProgress |
 # | invalid schedule or time zone; a read-only bank; no or too many volumes selected; a volume lost; backups rejected, not started, Stalled or failing again | False | False | True | Failed |
 
 NO_STATUS_LIMIT = timedelta(minutes=10)
@@ -67,7 +67,7 @@ TOO_MANY_CLAIMS = (
 
 
 def volumes_selected(spec: VolumeBackupPolicySpec, selection: Selection, left_out: int) -> tuple[Condition, ...]:
-    """Returns Ready, Reconciling and Stalled of a policy whose volumes could be listed."""
+    """Return Ready, Reconciling and Stalled of a policy whose volumes could be listed."""
     count, absent = len(selection.volumes), selection.absent
     if selection.claims_cut:
         return stalled("TooManyClaims", TOO_MANY_CLAIMS)
@@ -83,8 +83,8 @@ def volumes_selected(spec: VolumeBackupPolicySpec, selection: Selection, left_ou
     parts = [f"{count} volumes are selected"]
     if absent:
         parts.append(f"not found in the project: {', '.join(absent[:5])}{', ...' if len(absent) > 5 else ''}")
-    if bare := [each.id for each in selection.servers if not each.volume_ids]:
-        parts.append(f"{len(bare)} selected servers have no volume and are not backed up, such as {bare[0]}")
+    if diskless := [each.id for each in selection.servers if not each.volume_ids]:
+        parts.append(f"{len(diskless)} selected servers have no volume and are not backed up, such as {diskless[0]}")
     if left_out:
         parts.append(f"skipped in the last run because an earlier backup is cleaning up or still running: {left_out}")
     if spec.suspend:
@@ -93,8 +93,7 @@ def volumes_selected(spec: VolumeBackupPolicySpec, selection: Selection, left_ou
 
 
 def backups_refused(count: int, first: CinderbankError) -> Condition:
-    """Returns the condition BackupsMade for a run in which the API server rejected backups. It stays until the next run
-    ends."""
+    """Return BackupsMade for a run in which the API server rejected backups. It stays until the next run ends."""
     message = (
         f"{count} VolumeBackups of the last run were rejected and not created; the first: {first.reason}:"
         f" {first.message[:500]}; correct this, then set a new spec.trigger to run again"
@@ -120,17 +119,19 @@ def rpo_met(verdict: RpoVerdict | None) -> Condition:
 
 
 def retention_applied(verdicts: Sequence[Verdict], *, dry_run: bool, unjudged: Sequence[Child] = ()) -> Condition:
-    going = sum(1 for each in verdicts if not each.kept)
-    later = sum(1 for each in verdicts if Why.DELETES_LIMITED in each.why)
-    broken = {each.child.volume_id for each in verdicts if Why.NEWEST_FAILED in each.why}
+    to_delete = sum(1 for each in verdicts if not each.kept)
+    deferred = sum(1 for each in verdicts if Why.DELETES_LIMITED in each.why)
+    failing = {each.child.volume_id for each in verdicts if Why.NEWEST_FAILED in each.why}
     if dry_run:
-        message = f"{going + later} VolumeBackups would be deleted; set spec.retention.dryRun to false to delete them"
+        message = (
+            f"{to_delete + deferred} VolumeBackups would be deleted; set spec.retention.dryRun to false to delete them"
+        )
         return Condition("RetentionApplied", "False", "DryRun", message)
-    if later:
-        message = f"{later} more VolumeBackups are to be deleted than spec.retention.maxDeletesPerRun allows; later runs delete them"
+    if deferred:
+        message = f"{deferred} more VolumeBackups are to be deleted than spec.retention.maxDeletesPerRun allows; later runs delete them"
         return Condition("RetentionApplied", "False", "DeletesLimited", message)
-    if broken:
-        message = f"the last backup of {len(broken)} volumes failed, so their older ones are kept; correct the cause of the failure"
+    if failing:
+        message = f"the last backup of {len(failing)} volumes failed, so their older ones are kept; correct the cause of the failure"
         return Condition("RetentionApplied", "False", "NewestFailed", message)
     if unjudged and not any(Why.NO_RULE in each.why for each in verdicts):
         message = (
@@ -172,7 +173,7 @@ def _time(at: datetime | None) -> str:
 
 @dataclass(frozen=True, slots=True)
 class PolicyState:
-    """A policy and its backups at the start of a tick."""
+    """A policy and its backups at the start of a reconciliation."""
 
     key: Key
     raw: Raw
@@ -186,7 +187,7 @@ class PolicyState:
 
 @dataclass(frozen=True, slots=True)
 class Tick(PolicyState):
-    """A policy whose spec is valid."""
+    """The state of a policy whose spec is valid."""
 
     spec: VolumeBackupPolicySpec
     project: Project
@@ -196,7 +197,7 @@ class Tick(PolicyState):
 
 @dataclass(frozen=True, slots=True)
 class Checks:
-    """The state of spec.verify after a tick."""
+    """The state of spec.verify after a reconciliation."""
 
     status: VerifyStatus | None
     checked: facts.Condition
@@ -205,32 +206,32 @@ class Checks:
 
 @dataclass(frozen=True, slots=True)
 class Recalled:
-    """What the bank has of a policy beside its VolumeBackups."""
+    """The search for a policy's orphans: its backups in the bank that have no VolumeBackup."""
 
     left: Left | None = None
-    """None until the bank is searched."""
+    """The orphans; None until the bank has been searched."""
     is_reading: bool = False
-    """True if the next tick continues the search."""
+    """True if the next reconciliation continues the search."""
     is_alone: bool = False
-    """True if no other cluster can count on the adopted backups."""
+    """True if no other cluster can depend on the adopted backups."""
     adopted: int = 0
     error: CinderbankError | None = None
 
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
-    """What a tick has done, for the status."""
+    """What a reconciliation has done, for the status."""
 
     memory: RunMemory
     next_at: datetime
     left_out: int | None = None
-    """Number of volumes that a run which ended at this tick has skipped; None if no run has ended."""
+    """Number of volumes that the run has skipped; None unless a run has just ended."""
     not_made: facts.Condition | None = None
-    """The condition BackupsMade, if a run ended at this tick and could not create all its backups."""
+    """The condition BackupsMade, if a run has just ended and could not create all its backups."""
     verdicts: tuple[Verdict, ...] | None = None
     """The decisions of retention; None if it did not run, because a run is active or the rules are invalid."""
     lost: Sequence[str] = ()
-    """Names of Completed backups that the bank does not have, or has damaged."""
+    """Names of Completed backups that are missing from the bank or damaged."""
     retention_error: CinderbankError | None = None
     more: bool = False
     """True if there is more to delete."""
@@ -240,27 +241,27 @@ class Outcome:
     coverage: Coverage = field(default_factory=Coverage)
     repeat_at: datetime | None = None
     was_repeat: bool = False
-    """True if the run that ended at this tick was a repeat."""
+    """True if the run that has just ended was a repeat."""
     drills: DrillCounts | None = None
     checks: Checks | None = None
     recalled: Recalled | None = None
     gone: Mapping[VolumeId, datetime] | None = None
-    """Since when each volume is gone whose backups will expire. Both are None if retention did not get so far."""
+    """Since when each volume with expiring backups is gone. None, like `recalled`, if retention stopped earlier."""
     not_owned: Mapping[str, str] = field(default_factory=dict)
-    """Why backups that no rule keeps stay for their owner, by name."""
+    """Why backups that no rule keeps must not be deleted by this namespace, by name."""
 
 
 def build_status(
     tick: Tick, outcome: Outcome, selection: Selection, standing: Standing | None = None
 ) -> tuple[VolumeBackupPolicyStatus, datetime | None]:
-    """Returns the status, and when RPOMet turns False without a new backup."""
+    """Return the status, and when RPOMet becomes False without a new backup."""
     standing = standing or Standing(tick.children, newest_good(tick.children))
     before, newest = tick.before, newest_good(standing.children)
     volumes, coverage = selection.volumes, outcome.coverage
     conditions = _health(tick, outcome, selection, standing)
-    unseen = (VolumeFacts(volume_id, claim, "", 0) for volume_id, claim in selection.unseen.items())
-    owed = [*volumes, *coverage.lost, *unseen] if volumes else []
-    met, turns_at = _rpo(tick, owed, standing)
+    unseen = (VolumeFacts(volume_id, pvc, "", 0) for volume_id, pvc in selection.unseen.items())
+    required = [*volumes, *coverage.lost, *unseen] if volumes else []
+    met, rpo_due_at = _rpo(tick, required, standing)
     checked = outcome.checks.checked if outcome.checks else None
     conditions += filter(None, (met, _retention_condition(tick, outcome), outcome.drilled, checked))
     ends = [before.last_success_time, *(child.ended_at for child in newest.values())]
@@ -274,7 +275,7 @@ def build_status(
             "volumes_selected": len(volumes),
             "volumes_covered": sum(volume.id in newest for volume in volumes),
             "volumes": _worst_first(volumes, newest),
-            "oldest_recovery_point": _oldest(tick, owed, standing.points),
+            "oldest_recovery_point": _oldest(tick, required, standing.points),
             "lost_volumes": _worst_first(coverage.lost, newest) or None,
             "released_volume_ids": tuple(sorted(coverage.released)[:MOST_RELEASED]) or None,
             "observed_selector": tick.spec.volumes.digest(),
@@ -285,97 +286,97 @@ def build_status(
             "unprotected": _unprotected(outcome.unprotected),
         }
     )
-    return status.remembering(outcome.memory), turns_at
+    return status.remembering(outcome.memory), rpo_due_at
 
 
 def _past(outcome: Outcome) -> dict[str, object]:
-    """Returns the fields about earlier backups and gone volumes, as far as this tick knows them."""
-    found: dict[str, object] = {}
+    """Return the fields about earlier backups and gone volumes, as far as this reconciliation knows them."""
+    fields: dict[str, object] = {}
     if outcome.gone is not None:
         gone = (GoneVolume(volume_id=each, since_time=at) for each, at in sorted(outcome.gone.items()))
-        found["gone_volumes"] = tuple(gone) or None
-    if outcome.recalled is not None and (left := outcome.recalled.left) is not None:
-        times = [each.point_at.replace(microsecond=0) for each in left.ours]
+        fields["gone_volumes"] = tuple(gone) or None
+    if outcome.recalled is not None and (orphans := outcome.recalled.left) is not None:
+        times = [each.point_at.replace(microsecond=0) for each in orphans.ours]
         earlier = EarlierBackups(
-            count=len(left.ours),
-            volumes=len({each.volume_id for each in left.ours}),
+            count=len(orphans.ours),
+            volumes=len({each.volume_id for each in orphans.ours}),
             oldest_time=min(times, default=None),
             newest_time=max(times, default=None),
-            unproven=left.unproven,
+            unproven=orphans.unproven,
         )
-        found["earlier_backups"] = earlier if left.ours or left.unproven else None
-    return found
+        fields["earlier_backups"] = earlier if orphans.ours or orphans.unproven else None
+    return fields
 
 
-def _health(tick: Tick, outcome: Outcome, selection: Selection, standing: Standing) -> list[Condition]:
-    """Returns Ready, Reconciling and Stalled, by the worst finding, and the conditions about the last backups."""
+def _health(state: Tick, outcome: Outcome, selection: Selection, verified: Standing) -> list[Condition]:
+    """Return Ready, Reconciling and Stalled, by the worst finding, and the conditions about the last backups."""
     selected = {each.id for each in selection.volumes}
-    succeeded, needs_person = backups_succeeded(standing.children, selected, outcome.repeat_at)
-    others = [succeeded, *([consistent(standing.children, selected)] if tick.spec.template.spec.hooks else [])]
-    not_made, group = outcome.not_made, tick.spec.group
+    succeeded, needs_person = backups_succeeded(verified.children, selected, outcome.repeat_at)
+    others = [succeeded, *([consistent(verified.children, selected)] if state.spec.template.spec.hooks else [])]
+    rejection, group = outcome.not_made, state.spec.group
     if outcome.left_out is None or outcome.was_repeat:
-        not_made = not_made or _previous(tick.before, "BackupsMade")
-    silent = [c.name for c in tick.children if c.no_status_since and tick.now - c.no_status_since > NO_STATUS_LIMIT]
-    found: tuple[Condition, ...]
-    usual = volumes_selected(tick.spec, selection, outcome.left_out or 0)
-    if not_made is not None and selected:
-        found = (*stalled(not_made.reason, not_made.message), not_made)
-    elif silent:
-        message = f"the status of {len(silent)} VolumeBackups was never written; see the Events of {min(silent)}"
-        found = stalled("BackupsNotStarted", message)
+        rejection = rejection or _previous(state.before, "BackupsMade")
+    stuck = [c.name for c in state.children if c.no_status_since and state.now - c.no_status_since > NO_STATUS_LIMIT]
+    readiness: tuple[Condition, ...]
+    baseline = volumes_selected(state.spec, selection, outcome.left_out or 0)
+    if rejection is not None and selected:
+        readiness = (*stalled(rejection.reason, rejection.message), rejection)
+    elif stuck:
+        message = f"the status of {len(stuck)} VolumeBackups was never written; see the Events of {min(stuck)}"
+        readiness = stalled("BackupsNotStarted", message)
     elif not selection.claims_cut and (gap := not_covered(selection, outcome.coverage)):
-        found = stalled(*gap)
-    elif usual[0].status != "True":
-        found = usual
-    elif standing.error is not None:
-        found = blocked(standing.error)
+        readiness = stalled(*gap)
+    elif baseline[0].status != "True":
+        readiness = baseline
+    elif verified.error is not None:
+        readiness = blocked(verified.error)
     elif needs_person:
-        found = stalled(succeeded.reason, succeeded.message)
-    elif group is not None and group.consistency != "Preferred" and not tick.spec.template.spec.hooks:
-        found = stalled("NotOneMoment", f"spec.group.consistency is {group.consistency}, but {NOT_ONE_MOMENT}")
+        readiness = stalled(succeeded.reason, succeeded.message)
+    elif group is not None and group.consistency != "Preferred" and not state.spec.template.spec.hooks:
+        readiness = stalled("NotOneMoment", f"spec.group.consistency is {group.consistency}, but {NOT_ONE_MOMENT}")
     elif bad := [each for each in others if each.status == "False"]:
-        found = ready(bad[0].reason, f"{bad[0].message}. {usual[0].message}")
+        readiness = ready(bad[0].reason, f"{bad[0].message}. {baseline[0].message}")
     else:
-        found = usual
-    found = found if tick.bank_refusal is None else blocked(tick.bank_refusal)
+        readiness = baseline
+    readiness = readiness if state.bank_refusal is None else blocked(state.bank_refusal)
     if group is None:
-        return [*found, *others]
+        return [*readiness, *others]
     moment = replace(others[-1], type="OneMoment")
-    if not tick.spec.template.spec.hooks:
+    if not state.spec.template.spec.hooks:
         moment = Condition("OneMoment", "False", "NotOneMoment", NOT_ONE_MOMENT)
-    return [*found, *others, moment]
+    return [*readiness, *others, moment]
 
 
 def _rpo(
-    about: PolicyState, volumes: Sequence[VolumeFacts], standing: Standing
+    state: PolicyState, volumes: Sequence[VolumeFacts], verified: Standing
 ) -> tuple[Condition | None, datetime | None]:
-    """Returns RPOMet, which is True only if each volume can be restored, and when it turns False."""
-    if about.rpo is None:
+    """Return RPOMet, which is True only if each volume can be restored, and when it becomes False."""
+    if state.rpo is None:
         return None, None
-    verdict = judge_rpo(about.rpo, volumes, standing.points, about.now, about.since)
+    verdict = judge_rpo(state.rpo, volumes, verified.points, state.now, state.since)
     if verdict is None or not verdict.met:
         return rpo_met(verdict), None if verdict is None else verdict.turns_at
-    found, without = rpo_met(verdict), {each.id for each in volumes} - standing.points.keys()
-    if lost := sorted(c.name for c in standing.children if c.state is ChildState.LOST and c.volume_id in without):
-        found = Condition("RPOMet", "False", "BackupLost", backups_lost(lost).message)
-        if standing.error is not None:  # the backups may be whole, so nobody must be told to delete them
-            found = Condition("RPOMet", "False", standing.error.reason, standing.error.message)
-    elif without:
+    condition, no_backup = rpo_met(verdict), {each.id for each in volumes} - verified.points.keys()
+    if lost := sorted(c.name for c in verified.children if c.state is ChildState.LOST and c.volume_id in no_backup):
+        condition = Condition("RPOMet", "False", "BackupLost", backups_lost(lost).message)
+        if verified.error is not None:  # the backups may be intact, so do not advise deleting them
+            condition = Condition("RPOMet", "False", verified.error.reason, verified.error.message)
+    elif no_backup:
         message = (
-            f"{len(without)} of {len(volumes)} volumes wait for their first complete backup, such as {min(without)}"
+            f"{len(no_backup)} of {len(volumes)} volumes wait for their first complete backup, such as {min(no_backup)}"
         )
-        found = Condition("RPOMet", "Unknown", "NoBackupYet", message)
-    elif not standing.is_proven:
-        found = Condition("RPOMet", "Unknown", "NotConfirmed", "the bank has not confirmed the newest backups yet")
-    return found, verdict.turns_at
+        condition = Condition("RPOMet", "Unknown", "NoBackupYet", message)
+    elif not verified.is_proven:
+        condition = Condition("RPOMet", "Unknown", "NotConfirmed", "the bank has not confirmed the newest backups yet")
+    return condition, verdict.turns_at
 
 
-def _oldest(about: PolicyState, volumes: Sequence[VolumeFacts], points: Mapping[VolumeId, Child]) -> datetime | None:
-    return min((counted_from(each, points.get(each.id), about.since) for each in volumes), default=None)
+def _oldest(state: PolicyState, volumes: Sequence[VolumeFacts], points: Mapping[VolumeId, Child]) -> datetime | None:
+    return min((counted_from(each, points.get(each.id), state.since) for each in volumes), default=None)
 
 
 def remembered_volumes(about: PolicyState) -> list[VolumeFacts]:
-    """Returns the volumes of a policy that cannot list them: those in its status and, if that list is cut, its last run."""
+    """Return the volumes in the status and, if that list is truncated, those of the last run. Used in an outage."""
     before = about.before
     found = {
         each.volume_id: VolumeFacts(VolumeId(each.volume_id), each.name or "", "", 0, created_at=each.created_time)
@@ -391,35 +392,35 @@ def remembered_volumes(about: PolicyState) -> list[VolumeFacts]:
 def blocked_status(
     about: PolicyState, error: CinderbankError, *, human: bool, standing: Standing | None = None
 ) -> tuple[VolumeBackupPolicyStatus, datetime | None]:
-    """Returns the status of a policy that cannot work now, and when RPOMet turns False without a new backup.
-    RetentionApplied is left out, as it may no longer be true. RPOMet is judged by what is known, as it matters most
+    """Return the status of a policy that cannot work now, and when RPOMet becomes False without a new backup.
+    RetentionApplied is left out, as it may no longer be true. RPOMet uses the last known volumes, as it matters most
     during an outage."""
-    before, known = about.before, remembered_volumes(about)
+    before, volumes = about.before, remembered_volumes(about)
     standing = standing or Standing(about.children, newest_good(about.children))
     conditions = [*(stalled(error.reason, error.message) if human else retrying(error))]
     # An outage of the cloud does not change these.
     kept = (_previous(before, type_) for type_ in ("BackupsMade", "Drilled", "Checked"))
-    met, turns_at = _rpo(about, known, standing) if known else _rpo_without_volumes(about)
+    met, rpo_due_at = _rpo(about, volumes, standing) if volumes else _rpo_without_volumes(about)
     conditions += filter(None, (*kept, met))
     changes = {
         "observed_generation": about.raw["metadata"].get("generation", 0),
         "conditions": merged(about.raw, conditions, about.now),
-        "oldest_recovery_point": _oldest(about, known, standing.points),
+        "oldest_recovery_point": _oldest(about, volumes, standing.points),
     }
-    return before.model_copy(update=changes), turns_at
+    return before.model_copy(update=changes), rpo_due_at
 
 
 def failed_status(raw: Raw, error: CinderbankError, now: datetime) -> Raw:
-    """Returns the status of a policy whose tick has raised `error`. Only the conditions change, as the rest may be what
-    has failed; none stays True."""
+    """Return the status of a policy whose reconciliation has raised `error`. Only the conditions change, as the other
+    fields may have caused the error. No earlier condition stays True."""
     before = VolumeBackupPolicyStatus.readable(raw.get("status"))
     conditions = {each.type: each for each in blocked(error)}
-    doubt = "the reconciliation of the policy fails; the Ready condition explains why"
+    message = "the reconciliation of the policy fails; the Ready condition explains why"
     for each in before.conditions or ():
-        unknown = Condition(each.type, "Unknown", "NotConfirmed", doubt)
+        unknown = Condition(each.type, "Unknown", "NotConfirmed", message)
         conditions.setdefault(each.type, each.to(Condition) if each.status == "False" else unknown)
     if "RPOMet" in conditions and conditions["RPOMet"].status != "False" and is_late(raw, now):
-        conditions["RPOMet"] = Condition("RPOMet", "False", "TooOld", f"no recent backup is known: {doubt}")
+        conditions["RPOMet"] = Condition("RPOMet", "False", "TooOld", f"no recent backup is known: {message}")
     return {
         **(raw.get("status") or {}),
         "observedGeneration": raw["metadata"].get("generation", 0),
@@ -427,38 +428,38 @@ def failed_status(raw: Raw, error: CinderbankError, now: datetime) -> Raw:
     }
 
 
-def _rpo_without_volumes(about: PolicyState) -> tuple[facts.Condition | None, datetime | None]:
-    if about.rpo is None:
+def _rpo_without_volumes(state: PolicyState) -> tuple[facts.Condition | None, datetime | None]:
+    if state.rpo is None:
         return None, None
-    if (previous := _previous(about.before, "RPOMet")) is not None and previous.status == "False":
+    if (previous := _previous(state.before, "RPOMet")) is not None and previous.status == "False":
         return previous, None
-    if about.now - about.since > about.rpo:
+    if state.now - state.since > state.rpo:
         message = "the volumes could not be listed since the policy was created; the Ready condition explains why"
         return Condition("RPOMet", "False", "TooOld", message), None
-    return None, about.since + about.rpo
+    return None, state.since + state.rpo
 
 
-def _retention_condition(tick: Tick, outcome: Outcome) -> Condition | None:
-    """Returns RetentionApplied. While a run is active it stays as it was, and so does status.retention."""
-    dry_run, error = tick.spec.retention.dry_run, outcome.retention_error
+def _retention_condition(state: Tick, outcome: Outcome) -> Condition | None:
+    """Return RetentionApplied. While a run is active it stays as it was, and so does status.retention."""
+    dry_run, error = state.spec.retention.dry_run, outcome.retention_error
     if error is not None:
         return Condition("RetentionApplied", "False", error.reason, error.message)
     if outcome.lost and not dry_run:
         return backups_lost(outcome.lost)
     if outcome.not_owned:
-        return _not_owned(outcome.not_owned, tick)
+        return _not_owned(outcome.not_owned, state)
     if outcome.verdicts is None:
-        return _previous(tick.before, "RetentionApplied")
+        return _previous(state.before, "RetentionApplied")
     judged = {each.child.volume_id for each in outcome.verdicts}.union(outcome.coverage.lines, outcome.gone or ())
-    others = (each for each in tick.children if each.volume_id not in judged)
+    others = (each for each in state.children if each.volume_id not in judged)
     unjudged = [each for each in others if each.state is ChildState.GOOD and not each.hold]
     applied = retention_applied(outcome.verdicts, dry_run=dry_run, unjudged=unjudged)
-    return _with_earlier(applied, tick, outcome) if applied.status == "True" else applied
+    return _with_earlier(applied, state, outcome) if applied.status == "True" else applied
 
 
-def _retention(tick: Tick, outcome: Outcome) -> RetentionStatus:
+def _retention(state: Tick, outcome: Outcome) -> RetentionStatus:
     if outcome.verdicts is None:
-        return tick.before.retention or RetentionStatus(kept=0, to_delete=0)
+        return state.before.retention or RetentionStatus(kept=0, to_delete=0)
     kept = sum(1 for each in outcome.verdicts if each.kept)
     return RetentionStatus(
         kept=kept,
@@ -467,32 +468,32 @@ def _retention(tick: Tick, outcome: Outcome) -> RetentionStatus:
     )
 
 
-def _not_owned(refusals: Mapping[str, str], tick: Tick) -> Condition:
+def _not_owned(refusals: Mapping[str, str], state: Tick) -> Condition:
     name = max(refusals)
     message = f"{len(refusals)} backups stay although no retention rule keeps them, such as {name}: {refusals[name]}"
-    if tick.spec.retention.adopt != "Prune":
+    if state.spec.retention.adopt != "Prune":
         message += ". If this namespace replaces their owner, set spec.retention.adopt to Prune"
     return Condition("RetentionApplied", "False", NOT_OWNER, message)
 
 
-def _with_earlier(applied: Condition, tick: Tick, outcome: Outcome) -> Condition:
-    """Returns `applied`, which is True, unless the bank has backups of the policy that the rules do not reach."""
-    recalled, adopt = outcome.recalled, tick.spec.retention.adopt
+def _with_earlier(applied: Condition, state: Tick, outcome: Outcome) -> Condition:
+    """Return the True condition `applied`, or another if retention may not reach all earlier backups in the bank."""
+    search, adopt = outcome.recalled, state.spec.retention.adopt
     verdicts = outcome.verdicts or ()
-    if recalled is None or not tick.spec.retention.has_rules:
+    if search is None or not state.spec.retention.has_rules:
         return applied
-    if recalled.error is not None:
-        return Condition(applied.type, "False", recalled.error.reason, recalled.error.message)
-    if recalled.left is None:
+    if search.error is not None:
+        return Condition(applied.type, "False", search.error.reason, search.error.message)
+    if search.left is None:
         return Condition(applied.type, "Unknown", "SearchingBank", "searching the bank for earlier backups")
-    if count := len(recalled.left.ours):
+    if count := len(search.left.ours):
         message = (
             f"{count} backups of this policy in the bank have no VolumeBackup, so the retention rules do not apply to"
             " them; "
         )
         if adopt is None:
             message += "spec.retention.adopt creates VolumeBackups for them"
-        elif recalled.adopted:
+        elif search.adopted:
             message += "they are being adopted"
         else:
             message += "other VolumeBackups have their names. `cinderbank bank delete` deletes a backup"
@@ -502,7 +503,7 @@ def _with_earlier(applied: Condition, tick: Tick, outcome: Outcome) -> Condition
         if adopt != "Prune":
             until = "spec.retention.adopt is Prune; before that, set spec.hold on those that were held"
         return Condition(applied.type, "False", "AdoptedKept", f"{count} adopted backups are kept until {until}")
-    if count := recalled.left.unproven:
+    if count := search.left.unproven:
         message = (
             f"{count} backups in the bank may belong to this policy, but do not record it, so they stay; `cinderbank"
             " bank list` lists them, and `cinderbank bank delete` deletes one"
@@ -517,15 +518,15 @@ def _previous(before: VolumeBackupPolicyStatus, type_: str) -> facts.Condition |
 
 
 def _judgement(verdict: Verdict) -> Judgement:
-    child, why = verdict.child, tuple(map(str, verdict.why))
-    return Judgement(name=child.name, recovery_point=child.point_at, kept=verdict.kept, why=why)
+    child, reasons = verdict.child, tuple(map(str, verdict.why))
+    return Judgement(name=child.name, recovery_point=child.point_at, kept=verdict.kept, why=reasons)
 
 
 def _worst_first(volumes: Sequence[VolumeFacts], newest: dict[VolumeId, Child]) -> tuple[PolicyVolume, ...]:
     points = {volume.id: newest[volume.id].point_at for volume in volumes if volume.id in newest}
-    without = sorted((each for each in volumes if each.id not in points), key=lambda each: each.id)
+    no_backup = sorted((each for each in volumes if each.id not in points), key=lambda each: each.id)
     others = sorted((each for each in volumes if each.id in points), key=lambda each: (points[each.id], each.id))
-    return tuple(_volume(volume, points.get(volume.id)) for volume in [*without, *others][:MAX_LISTED])
+    return tuple(_volume(volume, points.get(volume.id)) for volume in [*no_backup, *others][:MAX_LISTED])
 
 
 def _volume(volume: VolumeFacts, point_at: datetime | None) -> PolicyVolume:

@@ -1,8 +1,7 @@
-"""Fills the PersistentVolumeClaims whose dataSourceRef names a VolumeBackupPolicy. restore/pvc/populator.py has the rules.
+"""Populates the PVCs whose dataSourceRef names a VolumeBackupPolicy. restore/pvc/populator.py has the rules.
 
-Only claims that wait are remembered, and each tick reads its objects again. The restore has the uid of its claim as its
-name, so a late view or a restart creates no second one. It has no labels: neither a policy nor a GitOps tool takes it
-for one of its own.
+Only pending PVCs are tracked, and each reconciliation reads its objects again. A restore is named after the uid of its
+PVC, so a stale view or a restart creates no second one. It has no labels, so that no policy or GitOps tool adopts it.
 """
 
 from __future__ import annotations
@@ -40,13 +39,13 @@ from cinderbank.runs.wait_limits import QUEUES
 log = logging.getLogger(__name__)
 
 CLAIM_LIST = f"{CLAIM}List"
-"""The kind of the keys whose work is `Populator.poll`."""
+"""The kind of the queue keys that `Populator.poll` handles."""
 POLL_SECONDS = 120.0
 CONFLICT_SECONDS = 1.0
 ASKED = f"{GROUP}/fill-digest"
 ATTEMPT = f"{GROUP}/fill-attempt"
 PROVISIONER = "volume.kubernetes.io/storage-provisioner"
-"""Kubernetes sets it on a claim when it is time to provision."""
+"""Kubernetes sets it on a PVC when it is time to provision."""
 
 
 @dataclass(slots=True)
@@ -58,22 +57,20 @@ class _Waiting:
 
 
 class Populator:
-    """Thread-safe, and has no thread: `wake` requests the work of a key. `is_watched` is true for a namespace whose
-    claims reach `see` by a watch."""
+    """Creates a VolumeRestore for each pending PVC. Thread-safe, without a thread of its own: `wake` queues a key.
+    `is_watched` is true for a namespace whose PVCs reach `see` through a watch."""
 
     def __init__(self, context: Context, wake: Callable[[Key], None], is_watched: Callable[[str], bool]) -> None:
         self._context = context
         self._wake = wake
         self._is_watched = is_watched
         self._waiting: dict[str, dict[Key, _Waiting]] = {}
-        """By namespace, as are the policies."""
+        """By namespace, like `_policies`."""
         self._policies: dict[str, dict[Key, int]] = {}
         self._lock = threading.RLock()
 
-    # What changes.
-
     def see(self, raw: Raw) -> None:
-        """Takes an object of any kind, also one that is gone. Sends no request."""
+        """Wake the PVCs that a changed or deleted PVC, restore or policy affects. Sends no request."""
         key = key_of(raw)
         with self._lock:
             if key.kind == CLAIM:
@@ -90,7 +87,7 @@ class Populator:
                     del index[key.namespace]
 
     def poll(self, namespace: str) -> float | None:
-        """Lists the claims of a namespace that has a policy and no watch. Returns the seconds until the next call."""
+        """List the PVCs of a namespace that has a policy and no watch. Return the seconds until the next call."""
         if namespace not in self._policies:
             return None
         if not self._is_watched(namespace):
@@ -102,18 +99,18 @@ class Populator:
         return POLL_SECONDS
 
     def _see_claim(self, key: Key, raw: Raw) -> None:
-        claim = claim_of(raw)
-        if claim is None or not (claim.waits or self._knows(key)):
+        pvc = claim_of(raw)
+        if pvc is None or not (pvc.waits or self._knows(key)):
             return
-        known, version = self._remember(key), raw["metadata"]["resourceVersion"]
-        if known.version != version:
-            known.policy, known.version = claim.policy, version
+        pending, version = self._remember(key), raw["metadata"]["resourceVersion"]
+        if pending.version != version:
+            pending.policy, pending.version = pvc.policy, version
             self._wake(key)
 
     def _see_restore(self, key: Key, restore: VolumeRestore) -> None:
-        claim = _owner(key, restore)
-        if claim is not None and (self._knows(claim) or restore.status.phase != Phase.COMPLETED):
-            self._wake(claim)
+        pvc = _owner(key, restore)
+        if pvc is not None and (self._knows(pvc) or restore.status.phase != Phase.COMPLETED):
+            self._wake(pvc)
 
     def _see_policy(self, key: Key, generation: int) -> None:
         policies = self._policies.setdefault(key.namespace, {})
@@ -121,9 +118,9 @@ class Populator:
             return
         policies[key] = generation
         self._wake(Key(CLAIM_LIST, key.namespace, "", ""))
-        for claim, known in self._waiting.get(key.namespace, {}).items():
-            if known.policy == key.name:
-                self._wake(claim)
+        for pvc, pending in self._waiting.get(key.namespace, {}).items():
+            if pending.policy == key.name:
+                self._wake(pvc)
 
     def _knows(self, key: Key) -> bool:
         return key in self._waiting.get(key.namespace, ())
@@ -132,44 +129,42 @@ class Populator:
         with self._lock:
             return self._waiting.setdefault(key.namespace, {}).setdefault(key, _Waiting())
 
-    # One tick for one claim.
-
     def reconcile(self, key: Key) -> float | None:
-        """Returns the seconds until the next tick. Raises what requests to the API server raise."""
+        """Create or delete the restore of one PVC; return the seconds until the next call. Raises API server errors."""
         api = self._context.api
-        # The restores are read before the claim: if one has completed, the claim is seen with its volume.
+        # The restores are read before the PVC: if one has completed, the PVC is seen with its volume.
         peers = self._context.claim_restores.of_claim(key.namespace, key.name).values()
-        # One that has completed may clean up for years: Glance keeps an image that has a clone.
-        going = (each for each in peers if not each.is_final and each.outcome != Phase.COMPLETED)
-        others = sorted(each.name for each in going if each.name != key.uid)
+        # A completed restore may clean up for years, because Glance keeps an image that has a clone.
+        active = (each for each in peers if not each.is_final and each.outcome != Phase.COMPLETED)
+        others = sorted(each.name for each in active if each.name != key.uid)
         restore = api.get(object_path(VOLUME_RESTORE, key.namespace, key.uid))
         raw = api.get(claim_path(key.namespace, key.name))
-        claim = claim_of(raw) if raw is not None and raw["metadata"]["uid"] == key.uid else None
-        if raw is None or claim is None:
+        pvc = claim_of(raw) if raw is not None and raw["metadata"]["uid"] == key.uid else None
+        if raw is None or pvc is None:
             self.forget(key)  # Kubernetes deletes its restore
             return None
-        known = self._remember(key)
-        known.policy = claim.policy
-        filler = None if restore is None else _filler(key, VolumeRestore(restore))
-        if filler and restore:
-            filler = replace(filler, warnings=(*self._run_warnings(key, VolumeRestore(restore)), *filler.warnings))
-        seen, spec = Observed(self._context.clock.now(), claim, filler, others=tuple(others)), None
-        if claim.waits and (policy := api.get(object_path(VOLUME_BACKUP_POLICY, key.namespace, claim.policy))):
+        pending = self._remember(key)
+        pending.policy = pvc.policy
+        facts = None if restore is None else _filler(key, VolumeRestore(restore))
+        if facts and restore:
+            facts = replace(facts, warnings=(*self._run_warnings(key, VolumeRestore(restore)), *facts.warnings))
+        observed, spec = Observed(self._context.clock.now(), pvc, facts, others=tuple(others)), None
+        if pvc.waits and (policy := api.get(object_path(VOLUME_BACKUP_POLICY, key.namespace, pvc.policy))):
             spec = restore_spec(key, VolumeBackupPolicy(policy))
-            seen = replace(seen, asked=_digest(spec))
-        if claim.waits and filler is None:
-            seen = replace(seen, provisioning=self._provisioning(claim, raw))
-        decision = decide(seen)
+            observed = replace(observed, asked=_digest(spec))
+        if pvc.waits and facts is None:
+            observed = replace(observed, provisioning=self._provisioning(pvc, raw))
+        decision = decide(observed)
         for note in decision.notes:
             self._say(key, note.reason, note.message, warning=note.is_warning)
         try:
             if decision.creates and spec is not None:
-                self._create(key, claim, spec, known.attempt)
+                self._create(key, pvc, spec, pending.attempt)
             elif decision.deletes and restore is not None:
-                # Only as it was read: it may have begun to bind since.
+                # Delete only the version that was read: the restore may have begun to bind since.
                 uid, version = restore["metadata"]["uid"], restore["metadata"]["resourceVersion"]
                 api.delete(object_path(VOLUME_RESTORE, key.namespace, key.uid), uid, version)
-                known.attempt = decision.next_attempt
+                pending.attempt = decision.next_attempt
         except Conflict:
             return CONFLICT_SECONDS
         except (Forbidden, InvalidSpec, SourceGone) as error:  # a quota, a webhook, or a CRD of an earlier release
@@ -181,7 +176,7 @@ class Populator:
         return decision.seconds
 
     def _run_warnings(self, key: Key, restore: VolumeRestore) -> Iterator[Warned]:
-        """Each PVC gets its own newest backup, so the PVCs of a consistency group may get different runs."""
+        """Yield warnings if a consistency group is restored from different runs, as each PVC gets its newest backup."""
         history, remedy = restore.run_history(), "`cinderbank rollback` with all of its PVCs restores one run"
         if history and history[0].group and (missing := history[0].missing):
             yield Warned(RUNS_DIFFER, f"the run of this backup lacks {missing} of the same consistency group; {remedy}")
@@ -189,43 +184,43 @@ class Populator:
             return
         others = map(VolumeRestore, self._context.api.list_all(collection_path(VOLUME_RESTORE, key.namespace)))
         histories = {
-            claim.name: found
+            pvc.name: found
             for each in others
-            if ASKED in each.metadata.annotations and (claim := each.spec.target.persistent_volume_claim)
+            if ASKED in each.metadata.annotations and (pvc := each.spec.target.persistent_volume_claim)
             if (found := each.run_history())
         }
         for group in choose_backups(histories).groups:
             if key.name in group and (text := describe_mixed_runs({name: histories[name][0] for name in group})):
                 yield Warned(RUNS_DIFFER, f"{text}. They form a consistency group; {remedy}")
 
-    def _provisioning(self, claim: Claim, raw: Raw) -> Provisioning | None:
-        if not claim.storage_class:
+    def _provisioning(self, pvc: Claim, raw: Raw) -> Provisioning | None:
+        if not pvc.storage_class:
             return Provisioning(CSI_DRIVER)
-        path = f"/apis/storage.k8s.io/v1/storageclasses/{quote(claim.storage_class, safe='')}"
-        with suppress(Forbidden):  # with the rights of an earlier release
+        path = f"/apis/storage.k8s.io/v1/storageclasses/{quote(pvc.storage_class, safe='')}"
+        with suppress(Forbidden):  # the RBAC rules of an earlier release do not allow this
             found = self._context.api.get(path)
             if found is None:
                 return None
             return Provisioning(_driver(found["provisioner"]), found.get("volumeBindingMode") == "WaitForFirstConsumer")
         return Provisioning(_driver(claim_facts(raw).annotations.get(PROVISIONER, "")))
 
-    def _create(self, key: Key, claim: Claim, spec: Raw, attempt: int) -> None:
+    def _create(self, key: Key, pvc: Claim, spec: Raw, attempt: int) -> None:
         metadata = {
             "annotations": {ASKED: _digest(spec), ATTEMPT: str(attempt)},
             "ownerReferences": [{"apiVersion": "v1", "kind": CLAIM, "name": key.name, "uid": key.uid}],
         }
         create_object(self._context.api, VOLUME_RESTORE, key.namespace, key.uid, spec, **metadata)
-        message = f"VolumeRestore {key.uid} populates the PVC, as VolumeBackupPolicy {claim.policy} specifies"
+        message = f"VolumeRestore {key.uid} populates the PVC, as VolumeBackupPolicy {pvc.policy} specifies"
         self._say(key, "Filling", message, warning=False)
 
     def _say(self, key: Key, reason: str, message: str, *, warning: bool) -> None:
         metadata = {"namespace": key.namespace, "name": key.name, "uid": key.uid}
-        about = {"apiVersion": "v1", "kind": CLAIM, "metadata": metadata}
-        self._context.events.say(about, reason, message, warning=warning)
+        reference = {"apiVersion": "v1", "kind": CLAIM, "metadata": metadata}
+        self._context.events.say(reference, reason, message, warning=warning)
 
 
 def claim_of(raw: Mapping[str, Any]) -> Claim | None:
-    """Reads a v1 PersistentVolumeClaim. None unless its dataSourceRef names a policy."""
+    """Parse a v1 PersistentVolumeClaim. Return None unless its dataSourceRef names a policy."""
     source = (raw.get("spec") or {}).get("dataSourceRef") or {}
     if (source.get("apiGroup"), source.get("kind")) != (GROUP, VOLUME_BACKUP_POLICY):
         return None
@@ -242,20 +237,20 @@ def claim_of(raw: Mapping[str, Any]) -> Claim | None:
 
 
 def restore_spec(claim: Key, policy: VolumeBackupPolicy) -> Raw:
-    """The spec of the restore that fills a claim. Nothing else of the policy need be valid."""
-    template, asked = policy.spec.template.spec, or_empty(policy.spec.restore, PolicyRestore)
+    """Return the spec of the restore that populates a PVC. The rest of the policy need not be valid."""
+    template, options = policy.spec.template.spec, or_empty(policy.spec.restore, PolicyRestore)
     tags = {CLAIM_NAMESPACE_TAG: claim.namespace, CLAIM_NAME_TAG: claim.name}
     bank = {
-        "bankRef": {"name": (asked.bank_ref or template.bank_ref).name},
-        # As it is stored: a time that cannot be read must not mean the present.
-        "selector": _given(tags=tags, site=asked.site, asOf=stored(asked).get("asOf")),
+        "bankRef": {"name": (options.bank_ref or template.bank_ref).name},
+        # Copy asOf unparsed: an unreadable time must not mean the present.
+        "selector": _given(tags=tags, site=options.site, asOf=stored(options).get("asOf")),
     }
     target = {"name": claim.name, "mode": str(ClaimMode.RESERVE), "reclaimPolicy": str(ReclaimPolicy.INHERIT)}
     return _given(
-        source={"bank": bank | _given(emptyIfNone=dict(stored(asked.empty_if_none)))},
+        source={"bank": bank | _given(emptyIfNone=dict(stored(options.empty_if_none)))},
         cloudCredentialsRef=dict(stored(template.cloud_credentials_ref)),
         target={"persistentVolumeClaim": target},
-        mappings=dict(stored(asked.mappings)),
+        mappings=dict(stored(options.mappings)),
     )
 
 
@@ -272,7 +267,7 @@ def _digest(spec: Raw) -> str:
 
 
 def _owner(key: Key, restore: VolumeRestore) -> Key | None:
-    """The claim for which a restore was created here."""
+    """Return the PVC for which the populator has created this restore; None for any other restore."""
     owners = stored(restore.metadata).get("ownerReferences") or ()
     name = next((each["name"] for each in owners if (each["kind"], each["uid"]) == (CLAIM, key.name)), None)
     return (
@@ -280,7 +275,7 @@ def _owner(key: Key, restore: VolumeRestore) -> Key | None:
     )
 
 
-def _filler(claim: Key, restore: VolumeRestore) -> Filler:
+def _filler(pvc: Key, restore: VolumeRestore) -> Filler:
     metadata, status, outcome = restore.metadata, restore.status, restore.status.outcome
     attempt, stalled = metadata.annotations.get(ATTEMPT, ""), restore.condition("Stalled")
     problem = None
@@ -297,7 +292,7 @@ def _filler(claim: Key, restore: VolumeRestore) -> Filler:
         )
     return Filler(
         name=metadata.name,
-        is_ours=_owner(Key(VOLUME_RESTORE, claim.namespace, metadata.name, metadata.uid), restore) == claim,
+        is_ours=_owner(Key(VOLUME_RESTORE, pvc.namespace, metadata.name, metadata.uid), restore) == pvc,
         asked=metadata.annotations.get(ASKED, ""),
         attempt=int(attempt) if attempt.isdecimal() and len(attempt) < 10 else 1,
         persistent_volume=intents.persistent_volume_name(metadata.uid),

@@ -1,6 +1,6 @@
-"""Creates the claim and the PersistentVolume by which a Job gets a Cinder volume as a block device (the port `Devices`).
+"""Creates the PVC and the PersistentVolume by which a Job gets a Cinder volume as a block device (the port `Devices`).
 
-Both are named after the object that they work for, and the claim is in the operator's namespace. The cluster's Cinder CSI
+Both are named after the object that they work for, and the PVC is in the operator's namespace. The cluster's Cinder CSI
 driver attaches the volume when the Job's Pod is scheduled, and detaches it when the Pod has ended.
 """
 
@@ -71,38 +71,38 @@ class KubeDevices:
             found = _existing(self.context, self.key)
         if not found:
             return None
-        claim, volume, name = found.get(CLAIM, {}), found.get(VOLUME, {}), _name(self.key)
+        pvc, volume, name = found.get(CLAIM, {}), found.get(VOLUME, {}), _name(self.key)
         deleted = ["deletionTimestamp" in each["metadata"] for each in found.values()]
-        is_pair = bool(claim and volume) and volume["spec"].get("claimRef", {}).get("uid") == claim["metadata"]["uid"]
+        is_pair = bool(pvc and volume) and volume["spec"].get("claimRef", {}).get("uid") == pvc["metadata"]["uid"]
         is_broken = any(deleted) or not is_pair
         return DeviceFacts(
             name=name,
             uids={kind: each["metadata"]["uid"] for kind, each in found.items()},
             volume_id=VolumeId(csi_of(volume).get("volumeHandle", "")),
-            is_bound=not is_broken and claim["spec"].get("volumeName") == name,
+            is_bound=not is_broken and pvc["spec"].get("volumeName") == name,
             is_broken=is_broken,
             is_deleted=all(deleted),
         )
 
     def create(self, volume: VolumeFacts) -> None:
-        self._require_allowed()  # again, because others may write the status that says Device
+        self._require_allowed()  # check again, because others can write the transport in the status
         api, key, name, namespace = self.context.api, self.key, _name(self.key), self.context.devices.namespace
         labels, size = {LABEL: key.uid}, {"storage": f"{volume.size_gib}Gi"}
         metadata = {"name": name, "labels": labels, "annotations": {OBJECT: f"{key.kind} {key.namespace}/{key.name}"}}
         shared = {"storageClassName": "", "accessModes": ["ReadWriteOnce"], "volumeMode": "Block"}
         with _rights():
             affinity = self._affinity(volume.availability_zone)
-            # The claim comes first and names no volume: Kubernetes then binds it as soon as it sees the PersistentVolume.
-            # In any other order it may wait for its next round, 15 s. The selector excludes all other PersistentVolumes.
+            # The PVC comes first and names no volume: Kubernetes then binds it as soon as it sees the PersistentVolume.
+            # In any other order it may wait for its next sync, 15 s. The selector excludes all other PersistentVolumes.
             spec: Raw = {**shared, "resources": {"requests": size}, "selector": {"matchLabels": labels}}
             kind = {"apiVersion": "v1", "kind": "PersistentVolumeClaim"}
-            claim = api.create(claim_path(namespace), {**kind, "metadata": metadata, "spec": spec})
+            pvc = api.create(claim_path(namespace), {**kind, "metadata": metadata, "spec": spec})
             spec = {
                 **shared,
                 **affinity,
                 "capacity": size,
                 "persistentVolumeReclaimPolicy": "Retain",
-                "claimRef": {**kind, "namespace": namespace, "name": name, "uid": claim["metadata"]["uid"]},
+                "claimRef": {**kind, "namespace": namespace, "name": name, "uid": pvc["metadata"]["uid"]},
                 "csi": {"driver": CSI_DRIVER, "volumeHandle": volume.id},
             }
             body = {"apiVersion": "v1", "kind": "PersistentVolume", "metadata": metadata, "spec": spec}
@@ -127,12 +127,12 @@ class KubeDevices:
                 raise Unsupported(refusal, reason="ClaimsNotAllowed")
 
     def _servers(self) -> Iterator[str]:
-        """Yields the Nova id of each node that runs the driver."""
+        """Yield the Nova id of each node that runs the driver."""
         for node in self.context.api.list_all("/apis/storage.k8s.io/v1/csinodes"):
             yield from (each["nodeID"] for each in node["spec"].get("drivers") or () if each["name"] == CSI_DRIVER)
 
     def _affinity(self, zone: str | None) -> Raw:
-        """Returns the fields that keep the Pod in the zone of the volume. Raises Unsupported if no node is there."""
+        """Return the fields that keep the Pod in the zone of the volume. Raises Unsupported if no node is there."""
         api = self.context.api
         if not zone:
             return {}
@@ -148,7 +148,7 @@ class KubeDevices:
 
 
 def delete_device(context: Context, key: Key) -> None:
-    """Deletes the claim and the PersistentVolume of an object, also of one that is gone. Idempotent."""
+    """Delete the PVC and the PersistentVolume of a backup or restore, even if that object is gone. Idempotent."""
     paths = _paths(context, key)
     for kind, found in _existing(context, key).items():
         context.api.delete(paths[kind], found["metadata"]["uid"])

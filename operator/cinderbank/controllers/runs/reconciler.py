@@ -1,4 +1,4 @@
-"""Reconciles VolumeBackups and VolumeRestores: opens their cloud and bank, and runs one tick."""
+"""Reconciles VolumeBackups and VolumeRestores: opens their cloud and bank, and runs one reconciliation."""
 
 from __future__ import annotations
 
@@ -76,7 +76,7 @@ log = logging.getLogger(__name__)
 
 SILENT_STEPS = frozenset({"", "Wait", "Idle"})
 CLEAN_UP_TURN = timedelta(minutes=5)
-"""A clean-up that takes longer does not delay the next backup any more."""
+"""A backup whose clean-up takes longer loses its slot, so that it does not delay the next backup."""
 REFUSAL_SHOWN = timedelta(minutes=2)
 
 
@@ -93,7 +93,7 @@ class Reconciler(ABC):
         # A key is never worked on by two threads at once, so what is kept by uid needs no lock.
         self._processed: dict[str, int] = {}
         self._reached: dict[str, bool] = {}
-        """The objects whose cloud could be opened at the last tick, and whether their bank could."""
+        """For each object whose cloud could be opened in the last reconciliation: whether its bank could too."""
         self._opened: dict[str, tuple[Cloud, OpenBank | None]] = {}
         """Cloud and bank of each object that is worked on, by uid: its Secrets may be deleted with it."""
         self._opened_nodes: dict[str, Cloud] = {}
@@ -110,26 +110,26 @@ class Reconciler(ABC):
         self._context.turns.leave(key)
 
     def see(self, key: Key, raw: Raw) -> None:
-        """Puts a new object into its line before any tick, so that the order does not depend on which tick is first."""
-        with suppress(InvalidSpec):  # its tick reports that
+        """Queue a new object on its watch event, so that the order does not depend on which is reconciled first."""
+        with suppress(InvalidSpec):  # its reconciliation reports that
             spec, memory = self.spec.read(raw.get("spec"), "spec"), self.status.remembered(raw.get("status"))
-            if not self._context.turns.quota.knows(key):  # otherwise its last tick knew more than the watch
+            if not self._context.turns.quota.knows(key):  # otherwise the reservation is newer than the watch
                 self._reserve(key, raw, self.request(key, spec, Named(BackupId(""), ""), lambda: False), memory)
             self._line_up(key, raw, memory)
 
     def _reserve(self, key: Key, raw: Raw, request: Any, memory: Any, project: str = "") -> None:
-        """Tells the other runs of the project what this one holds of the quota, and what it still needs."""
+        """Record for the other runs of the project how much quota this run holds, and how much it still needs."""
         quota, now = self._context.turns.quota, self._context.clock.now()
         if memory.outcome is not None and memory.outcome.final:
             quota.forget(key, now)
             return
-        standings = backup_standings if key.kind == VOLUME_BACKUP else restore_standings
-        found = standings(request, memory, now, project or memory.project or "")
-        quota.see(key, found, now, raw["metadata"].get("creationTimestamp", ""))
+        needs_of = backup_standings if key.kind == VOLUME_BACKUP else restore_standings
+        needs = needs_of(request, memory, now, project or memory.project or "")
+        quota.see(key, needs, now, raw["metadata"].get("creationTimestamp", ""))
 
     def _line_up(self, key: Key, raw: Raw, memory: Memory, raised: CinderbankError | None = None) -> None:
-        """A backup keeps its turn while it has resources in the cloud, a restore until its data has left the bank. Any
-        other object lets the next one pass while it has an error. A Conflict of a status write does not count."""
+        """Add a run to the queue or remove it. A backup keeps its slot while it has cloud resources, a restore until it
+        has read its data. Otherwise a run with an error lets the next pass; a status Conflict does not count."""
         outcome = memory.outcome
         has_created = has_turn(memory) if isinstance(memory, BackupMemory) else intents.has_created(memory)
         recorded = memory.last_error if memory.failures else None
@@ -139,12 +139,12 @@ class Reconciler(ABC):
             last = intents.WRITTEN if memory.is_direct else intents.VOLUME
             reads_nothing = memory.source is None and memory.claim is not None
             if isinstance(memory, RestoreMemory) and memory.standby and memory.standby.is_active:
-                reads_nothing = not has_created and error is None  # it may wait for an update that is behind it
+                reads_nothing = not has_created and error is None  # it may wait for an update queued behind it
             stays = stays and outcome is None and not (reads_nothing or intents.made_something(memory, last))
         elif outcome is not None:
             stays = has_created and not outcome.final and abs(self._context.clock.now() - outcome.at) < CLEAN_UP_TURN
         elif is_in_set(raw) and (memory.set is None or memory.set.stage is not Stage.DONE):
-            stays = False  # it may wait for the quota of those behind it
+            stays = False  # it may wait for quota that runs queued behind it hold
         else:
             stays = stays or has_created
         if stays:
@@ -156,27 +156,25 @@ class Reconciler(ABC):
 
     @abstractmethod
     def named(self, namespace: str, spec: Any, memory: Any) -> Named:
-        """Returns the bank, and for a restore also the backup. Raises CinderbankError if it cannot be found now."""
+        """Return the bank, and for a restore also the backup. Raises CinderbankError if it cannot be found now."""
 
     @abstractmethod
     def request(self, key: Key, spec: Any, named: Named, torn_down: Callable[[], bool]) -> Any:
-        """Returns the request of the user. `torn_down` tells whether the namespace or the CRD is being deleted.
-        Deleting one is no request to delete backups or volumes, so these are kept. It is called only if deleting the
-        object would delete them."""
+        """Return the request that the spec describes. `torn_down` returns whether the namespace or the CRD is being
+        deleted, which is no request to delete backups or volumes. It is called only if they would be deleted."""
 
     def recalled(self, key: Key, raw: Raw, spec: Any, memory: Any) -> dict[str, Any]:
-        """Returns the fields of the request that are not in the spec. The bank is open. Raises CinderbankError."""
+        """Return the fields of the request that are not in the spec. The bank is open. Raises CinderbankError."""
         return {}
 
     def reconcile(self, key: Key, raw: Raw) -> float | None:
-        """Runs one tick; returns the seconds until the next one. Raises InvalidSpec if the status has a value that we
-        must know and cannot read."""
+        """Reconcile once, and return the seconds until the next call. Raises InvalidSpec for an unreadable status."""
         started_at = time.monotonic()
         identity = identity_of(raw)
         if identity.deleting and not identity.has_finalizer:
             self.forget(key)
             return None
-        with suppress(Forbidden):  # without the right to read the namespace, clean up as usual
+        with suppress(Forbidden):  # without permission to read the namespace, clean up as usual
             if identity.deleting and self._is_torn_down(key, raw, PATIENCE):
                 self._context.left.keep(raw)
                 self.records(key, raw).remove_finalizer()
@@ -189,17 +187,17 @@ class Reconciler(ABC):
             raise
 
         def request() -> Any:
-            return self.request(key, spec, named, lambda: identity.deleting and self._is_torn_down(key, raw))
+            return self.request(key, spec, source, lambda: identity.deleting and self._is_torn_down(key, raw))
 
         records = self.records(key, raw)
-        named = Named(memory.backup_id or BackupId(""), "")
+        source = Named(memory.backup_id or BackupId(""), "")
         if not identity.deleting and self._rests(raw, Record(identity, request(), memory)):
             self.forget(key)
             return None
         try:
-            named = self.named(key.namespace, spec, memory)
-            world = self._world(key, raw, spec, named.bank_name, records, memory)
-            recalled = self.recalled(key, raw, spec, memory)
+            source = self.named(key.namespace, spec, memory)
+            run_context = self._world(key, raw, spec, source.bank_name, records, memory)
+            extra = self.recalled(key, raw, spec, memory)
         except CinderbankError as error:
             self._reached.pop(key.uid, None)
             offline = Offline(records, self._context.clock)
@@ -210,51 +208,50 @@ class Reconciler(ABC):
             self._measure(key, memory, result, started_at)
             return blocked_seconds(result, self._context.retry_seconds)
         memory = replace(
-            memory, project=memory.project or world.project, cloud=memory.cloud or world.whereabouts or None
+            memory, project=memory.project or run_context.project, cloud=memory.cloud or run_context.whereabouts or None
         )
-        has_bank = not isinstance(world.bank, ClosedBank)
-        record = Record(identity, replace(request(), **recalled), self._resumed(key, memory, has_bank))
-        result = tick(self.kind, record, world)
+        has_bank = not isinstance(run_context.bank, ClosedBank)
+        record = Record(identity, replace(request(), **extra), self._resumed(key, memory, has_bank))
+        result = tick(self.kind, record, run_context)
         if result.step == "DeleteFromBank" and result.error is None and memory.source:
             deleted = PointKey(memory.site, memory.backup_id, memory.source.id)
-            forget_point(self._context.api, key.namespace, named.bank_name, deleted)
-        after = result.memory.last_error
-        self._reserve(key, raw, record.request, result.memory, world.project)
+            forget_point(self._context.api, key.namespace, source.bank_name, deleted)
+        last = result.memory.last_error
+        self._reserve(key, raw, record.request, result.memory, run_context.project)
         self._line_up(key, raw, result.memory, result.error)
-        refused = after is not None and after != memory.last_error and after.reason == AuthRefused.default_reason
+        refused = last is not None and last != memory.last_error and last.reason == AuthRefused.default_reason
         if refused and result.step == "ForgetTransfer":
-            # A job could not log in. Without its token the operator logs in again, under the limits of LogIns.
+            # A job could not log in. Drop the token, so that the operator logs in again, within the limits of `LogIns`.
             self._opened[key.uid][0].connection.session.invalidate()
         self._measure(key, memory, result, started_at)
         return (
             next_seconds(result)
-            if has_bank or not named.bank_name
+            if has_bank or not source.bank_name
             else blocked_seconds(result, self._context.retry_seconds)
         )
 
     def _resumed(self, key: Key, memory: M, has_bank: bool = True) -> M:
-        """Returns the memory without its back-off if cloud and bank could not be opened before. The back-off is meant
-        for those that answer with errors. A missing Secret or BackupBank says nothing about them, and neither does a
-        restart of the operator, which often is the fix."""
+        """Return `memory` without its back-off if the cloud or the bank could not be opened before, or the bank cannot
+        now. The back-off is for services that respond with errors. A missing Secret or BackupBank shows nothing about
+        them, and neither does a restart of the operator, which often is the fix."""
         if self._reached.get(key.uid) == has_bank:
             return memory
         self._reached[key.uid] = has_bank
         return replace(memory, next_try_at=None)
 
-    def _is_torn_down(self, key: Key, raw: Raw, least: timedelta = timedelta.min) -> bool:
-        """True if the namespace or the CRD is being deleted, and the object has been deleting for `least` or longer."""
+    def _is_torn_down(self, key: Key, raw: Raw, min_age: timedelta = timedelta.min) -> bool:
+        """Return True if the namespace or the CRD is being deleted, and the object's deletion is `min_age` or older."""
         deleting_for = self._context.clock.now() - datetime.fromisoformat(raw["metadata"]["deletionTimestamp"])
-        return deleting_for >= least and is_torn_down(self._context.api, key.kind, key.namespace, deleting_for)
+        return deleting_for >= min_age and is_torn_down(self._context.api, key.kind, key.namespace, deleting_for)
 
     def _rests(self, raw: Raw, record: Record) -> bool:
-        """True if the object is in a final state, cleaned up, and has not changed since. Thousands of such objects must
-        cost nothing."""
+        """Return True if the object is final, cleaned up and unchanged. Thousands of such objects must cost nothing."""
         identity, memory = record.identity, record.memory
         if memory.outcome is None or not memory.outcome.final:
             return False
-        blind = self.kind.observation(identity, record.request, memory, self._context.clock.now(), is_offline=True)
-        is_seen = raw["status"].get("observedGeneration") == identity.generation
-        return is_seen and isinstance(self.kind.next_step(blind), Idle)
+        observed = self.kind.observation(identity, record.request, memory, self._context.clock.now(), is_offline=True)
+        is_observed = raw["status"].get("observedGeneration") == identity.generation
+        return is_observed and isinstance(self.kind.next_step(observed), Idle)
 
     def records(self, key: Key, raw: Raw) -> Records:
         context = self._context
@@ -268,8 +265,8 @@ class Reconciler(ABC):
         )
 
     def _world(self, key: Key, raw: Raw, spec: Any, bank_name: str, records: Records, memory: Memory) -> TickContext:
-        """Opens the cloud and the bank. Raises CinderbankError with a reason if something is missing. A run that is
-        ending, or has an application to thaw, uses the cloud that it had opened before, and no bank if it has to."""
+        """Open the cloud and the bank, or raise CinderbankError. A run that is ending, or has an application to thaw,
+        falls back on the cloud that it had opened before, and works without a bank if it has to."""
         context, credentials = self._context, spec.cloud_credentials_ref
         is_deleted = "deletionTimestamp" in raw["metadata"]
         is_ending = (is_deleted or bool(spec.cancel)) if memory.outcome is None else not memory.outcome.final
@@ -293,7 +290,7 @@ class Reconciler(ABC):
                     raise
                 bank, closed = None, cast(Bank, ClosedBank(error))
         self._opened[key.uid] = cloud, bank
-        at_once = sharing_transfers(bank.spec.limits, context.transfer_slots) if bank else context.transfer_slots
+        slots = sharing_transfers(bank.spec.limits, context.transfer_slots) if bank else context.transfer_slots
         refusal = claims_refusal(cloud, context.csi_auth_urls)
         build = self.context_type(key, spec)
         if is_in_set(raw):
@@ -323,15 +320,15 @@ class Reconciler(ABC):
             ceph=partial(ceph_keys, context.ceph_clusters, key.namespace, cloud) if context.ceph_clusters else None,
             devices=KubeDevices(context, key, cloud, open_nodes),
             ask_quota=partial(context.turns.quota.ask, key),
-            take_turn=lambda: context.turns.take(key, raw, at_once),
-            count_runs=lambda: min(context.turns.count(key, raw), at_once),
+            take_turn=lambda: context.turns.take(key, raw, slots),
+            count_runs=lambda: min(context.turns.count(key, raw), slots),
         )
 
     def context_type(self, key: Key, spec: Any) -> Callable[..., TickContext]:
         return TickContext
 
     def _open_nodes(self, key: Key, secret_name: str, cloud_name: str, is_ending: bool) -> Cloud:
-        """Opens the project of the nodes, as `_world` opens the object's own."""
+        """Open the project of the cluster's nodes. A run that is ending falls back on its previous clients."""
         try:
             self._opened_nodes[key.uid] = self._context.clouds.open(key.namespace, secret_name, cloud_name)
         except CinderbankError:
@@ -340,7 +337,7 @@ class Reconciler(ABC):
         return self._opened_nodes[key.uid]
 
     def _measure(self, key: Key, before: Memory, result: TickResult, started_at: float) -> None:
-        """Turns the result of a tick into counts and a log line."""
+        """Update the metrics and log the result of a reconciliation."""
         seconds = time.monotonic() - started_at
         error = result.error
         outcome = "ok" if error is None else "failed" if isinstance(error, Permanent) else "retryable"
@@ -354,20 +351,20 @@ class Reconciler(ABC):
             self._processed.pop(key.uid, None)
             if after.outcome is not None:
                 started = after.started_at or after.completed_at
-                length = (after.completed_at - started).total_seconds()
-                self._context.metrics.durations[key.kind].labels(after.outcome.phase.value).observe(length)
+                duration = (after.completed_at - started).total_seconds()
+                self._context.metrics.durations[key.kind].labels(after.outcome.phase.value).observe(duration)
         self._log(before, result, seconds)
 
     def _count_bytes(self, key: Key, result: TickResult) -> None:
         progress = result.report.progress
         if progress is None:
             return
-        known = self._processed.get(key.uid, 0)
+        counted = self._processed.get(key.uid, 0)
         self._processed[key.uid] = progress.bytes_processed
         # a new attempt starts at 0 again, and its bytes count again
-        grown = progress.bytes_processed - (known if progress.bytes_processed >= known else 0)
-        if grown:
-            self._context.metrics.bytes.labels("backup" if key.kind == VOLUME_BACKUP else "restore").inc(grown)
+        delta = progress.bytes_processed - (counted if progress.bytes_processed >= counted else 0)
+        if delta:
+            self._context.metrics.bytes.labels("backup" if key.kind == VOLUME_BACKUP else "restore").inc(delta)
 
     def _log(self, before: Memory, result: TickResult, seconds: float) -> None:
         fields = {
@@ -377,7 +374,7 @@ class Reconciler(ABC):
             "seconds": f"{seconds:.3f}",
         }
         extra = {"fields": {name: value for name, value in fields.items() if value}}
-        if isinstance(result.error, Conflict):  # somebody else changed the object: the next tick reads it again
+        if isinstance(result.error, Conflict):  # somebody else changed the object, so it will be read again
             log.debug("%s: %s", result.step, result.error.message, extra=extra)
         elif result.error is not None:
             extra["fields"]["reason"] = result.error.reason
@@ -433,14 +430,14 @@ class BackupReconciler(Reconciler):
             return {}
         if key.uid not in self._homes:
             self._homes[key.uid] = home_of(self._context, key.namespace)
-        home = self._homes[key.uid]
+        namespace = self._homes[key.uid]
         if memory.backup_id is not None:
-            return {"maker_tags": maker_tags(raw, home)}
-        return {"earlier": earlier_of(self._context, bank.bank, raw, spec.to_request(key.name), home)}
+            return {"maker_tags": maker_tags(raw, namespace)}
+        return {"earlier": earlier_of(self._context, bank.bank, raw, spec.to_request(key.name), namespace)}
 
     def _keeps_for_its_owner(self, key: Key, raw: Raw, spec: VolumeBackupSpec, memory: BackupMemory) -> bool:
-        """True if only the object may go, although it asks to delete its backup. An Event says why. For a deletion by
-        `cinderbank delete` it first raises that for REFUSAL_SHOWN, so that the command can report it."""
+        """Return True, with an Event, if the deleted object may not delete its backup because it is not the owner.
+        After `cinderbank delete`, first raise InvalidSpec for `REFUSAL_DURATION`, so that the command can report it."""
         backup, context = VolumeBackup(raw), self._context
         if not (backup.is_deleting and spec.deletion_policy is DeletionPolicy.DELETE and is_committed(memory)):
             return False
@@ -448,12 +445,14 @@ class BackupReconciler(Reconciler):
             return False
         if self._is_torn_down(key, raw):
             return False  # `request` keeps the backup
-        if not (why := Ownership(context, key.namespace, spec.bank_ref.name).refusal_for(backup, memory.backup_id)):
+        if not (reason := Ownership(context, key.namespace, spec.bank_ref.name).refusal_for(backup, memory.backup_id)):
             return False
-        message = f"backup {memory.backup_id} stays in the bank: {why}"
-        shown = backup.condition("Stalled")
-        is_shown = shown.reason == NOT_OWNER and abs(context.clock.now() - shown.last_transition_time) >= REFUSAL_SHOWN
-        if asks_to_adopt(backup) and not is_shown:
+        message = f"backup {memory.backup_id} stays in the bank: {reason}"
+        stalled = backup.condition("Stalled")
+        was_shown = (
+            stalled.reason == NOT_OWNER and abs(context.clock.now() - stalled.last_transition_time) >= REFUSAL_SHOWN
+        )
+        if asks_to_adopt(backup) and not was_shown:
             raise InvalidSpec(message, reason=NOT_OWNER)
         log.warning("%s", message)
         context.events.say(raw, NOT_OWNER, message, warning=True)
@@ -492,24 +491,22 @@ class RestoreReconciler(Reconciler):
         return super().reconcile(key, raw)
 
     def _world(self, key: Key, raw: Raw, spec: Any, bank_name: str, records: Records, memory: Memory) -> TickContext:
-        world = cast(RestoreContext, super()._world(key, raw, spec, bank_name, records, memory))
+        base = cast(RestoreContext, super()._world(key, raw, spec, bank_name, records, memory))
         seen_at = self._seen_at.setdefault(key.uid, {})
-        return replace(world, standbys=KubeStandbys(self._context, key, spec, bank_name, world.project, seen_at))
+        return replace(base, standbys=KubeStandbys(self._context, key, spec, bank_name, base.project, seen_at))
 
     def context_type(self, key: Key, spec: VolumeRestoreSpec) -> Callable[..., TickContext]:
-        claim = spec.target.persistent_volume_claim
-        if claim is None:
+        pvc = spec.target.persistent_volume_claim
+        if pvc is None:
             return RestoreContext
-        peers = partial(
-            self._context.claim_restores.peers, key.namespace, claim.name, claim.set.name if claim.set else ""
-        )
+        peers = partial(self._context.claim_restores.peers, key.namespace, pvc.name, pvc.set.name if pvc.set else "")
         return partial(SwapContext, peers=peers, find_undone=partial(self._find_undone, key.namespace))
 
     def _find_undone(self, namespace: str, name: str) -> Undone | None:
-        found = VolumeRestore(self._context.api.get(object_path(VOLUME_RESTORE, namespace, name)))
-        if found.status.outcome is None or found.status.swap is None:
+        restore = VolumeRestore(self._context.api.get(object_path(VOLUME_RESTORE, namespace, name)))
+        if restore.status.outcome is None or restore.status.swap is None:
             return None
-        return Undone(name, found.metadata.uid, found.status.swap.old_volume)
+        return Undone(name, restore.metadata.uid, restore.status.swap.old_volume)
 
     def named(self, namespace: str, spec: VolumeRestoreSpec, memory: RestoreMemory) -> Named:
         resolved = memory.resolved
@@ -552,7 +549,6 @@ class RestoreReconciler(Reconciler):
 
 
 def is_in_set(raw: Raw) -> bool:
-    """True for a VolumeBackup with spec.set or spec.hooks."""
     spec = raw.get("spec") or {}
     return bool(spec.get("set") or spec.get("hooks"))
 
@@ -570,27 +566,23 @@ def identity_of(raw: Mapping[str, Any]) -> Identity:
 
 
 def next_seconds(result: TickResult) -> float | None:
-    """Returns the delay that the tick asks for. After a bug of ours it is the longest one, as a quick retry does not
-    help."""
+    """Return the requested delay, or the longest delay after a bug in the operator, as a quick retry does not help."""
     if isinstance(result.error, BrokenInvariant):
         return LONGEST_RETRY_SECONDS
     return result.requeue_after_seconds
 
 
 def blocked_seconds(result: TickResult, longest: float) -> float:
-    """Returns the delay for an object that cannot reach its cloud or bank: at most `longest`, as nothing tells when they
-    are back. An object with an invalid Secret or BackupBank waits longer, because a change of these wakes it."""
+    """Return the delay for an object that cannot reach its cloud or bank: at most `longest`, as no event signals their
+    recovery. An object with an invalid Secret or BackupBank waits longer, because a change of these wakes it."""
     seconds = next_seconds(result)
     if seconds is not None and isinstance(result.error, InvalidSpec) and result.report.phase is not Phase.DELETING:
         return seconds
     return longest if seconds is None else min(seconds, longest)
 
 
-# Reads the backup that another object names for a restore. Others can write these objects, so each value is checked.
-
-
 def of_volume_backup(raw: Mapping[str, Any], where: str) -> Named:
-    """Raises Unavailable (BackupNotCompleted), InvalidSpec."""
+    """Return the backup that an untrusted VolumeBackup names. Raises Unavailable (BackupNotCompleted), InvalidSpec."""
     status = raw.get("status") or {}
     backup_id, phase = status.get("backupID"), status.get("phase")
     if phase == Phase.CLEANING_UP:  # a clean-up that is stuck must not hold up a restore
@@ -608,7 +600,7 @@ def of_volume_backup(raw: Mapping[str, Any], where: str) -> Named:
 
 
 def of_recovery_point(raw: Mapping[str, Any], where: str) -> Named:
-    """Raises InvalidSpec."""
+    """Return the backup that a RecoveryPoint names. Others can write the object, so a bad value raises InvalidSpec."""
     spec = raw.get("spec") or {}
     backup_id, volume_id = spec.get("backupID"), spec.get("volumeID")
     reference = spec.get("bankRef")
@@ -623,7 +615,7 @@ def of_recovery_point(raw: Mapping[str, Any], where: str) -> Named:
     return Named(BackupId(backup_id), bank, site, VolumeId(volume_id))
 
 
-def _site(found: object, what: str) -> str:
-    if not isinstance(found, str) or not is_site(found):
-        raise InvalidSpec(f"{what} is not the name of a site")
-    return found
+def _site(value: object, field: str) -> str:
+    if not isinstance(value, str) or not is_site(value):
+        raise InvalidSpec(f"{field} is not the name of a site")
+    return value

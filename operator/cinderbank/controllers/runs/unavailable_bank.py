@@ -15,19 +15,19 @@ from cinderbank.runs.state import Memory
 
 @dataclass(frozen=True, slots=True)
 class ClosedBank:
-    """In place of a `ports.Bank`: each method raises why it cannot be opened."""
+    """Stands in for a `ports.Bank` that cannot be opened: every method raises `error`."""
 
     error: CinderbankError
 
     def __getattr__(self, name: str) -> Callable[..., NoReturn]:
-        def refuse(*given: object, **named: object) -> NoReturn:
+        def refuse(*args: object, **kwargs: object) -> NoReturn:
             raise self.error
 
         return refuse
 
 
 def works_without_bank(memory: Memory, *, is_ending: bool) -> bool:
-    """True for a run that is ending or has an application to thaw, and for a restore that has read all its data."""
+    """Return True for a run that is ending or has an application to thaw, or a restore that has read all its data."""
     if is_ending or holds_freeze(memory):
         return True
     return isinstance(memory, RestoreMemory) and (has_left_bank(memory) or bool(memory.is_empty))

@@ -59,16 +59,16 @@ RESIZE_REQUIRED = "cinder.csi.openstack.org/resizeRequired"
 KEPT_BY = "cinderbank.io/kept-by"
 EARLIER_POLICY = "cinderbank.io/reclaim-policy"
 CARRIED_OVER = ("resources", "selector", "dataSource", "dataSourceRef", "volumeAttributesClassName")
-"""Fields of the spec that a claim keeps in a swap, because its manifest must still apply."""
+"""Fields of the spec that a PVC keeps in a rollback, because its manifest must still apply."""
 
 OLD_STORAGE_CLASS = "volume.beta.kubernetes.io/storage-class"
-"""The annotation that was there before spec.storageClassName; where it is set, it still counts."""
+"""The predecessor of spec.storageClassName. If set, it still takes precedence."""
 
 _LABEL_VALUE = re.compile("[A-Za-z0-9]([A-Za-z0-9_.-]{0,61}[A-Za-z0-9])?")
 
 
 class VolumeHandles(Cache[tuple[str, str], str]):
-    """The volume of each bound claim, by its uid and resourceVersion. It cannot change unless the claim changes."""
+    """Caches the volume handle of each bound PVC by uid and resourceVersion. It changes only if the PVC does."""
 
     def __init__(self) -> None:
         super().__init__(size=50_000)
@@ -109,15 +109,15 @@ class KubeClaims:
     def find_claim_of(self, volume_id: VolumeId) -> tuple[ClaimFacts, PersistentVolumeFacts] | None:
         try:
             for found in self._api.list_all(claim_path(self._namespace)):
-                claim = claim_facts(found)
-                if claim.phase != "Bound" or not claim.volume_name:
+                pvc = claim_facts(found)
+                if pvc.phase != "Bound" or not pvc.volume_name:
                     continue
-                state = claim.uid, found["metadata"]["resourceVersion"]
-                if self._handles.get(state, partial(self._handle_of, claim.volume_name)) != volume_id:
+                cache_key = pvc.uid, found["metadata"]["resourceVersion"]
+                if self._handles.get(cache_key, partial(self._handle_of, pvc.volume_name)) != volume_id:
                     continue
-                volume = self.find_persistent_volume(claim.volume_name)
-                if volume is not None and has_volume(claim, volume, volume_id):
-                    return claim, volume
+                volume = self.find_persistent_volume(pvc.volume_name)
+                if volume is not None and has_volume(pvc, volume, volume_id):
+                    return pvc, volume
         except SourceGone as error:  # the list has expired between two pages
             raise Unavailable(error.message) from error
         return None
@@ -171,13 +171,13 @@ class KubeClaims:
 
     def check_swap(self, wanted: NewClaim, old: ClaimFacts | None, pods: Sequence[PodFacts]) -> SwapChecks:
         api, namespace, body = self._api, self._namespace, claim_body(wanted)
-        named = {"metadata": {"namespace": namespace, "name": wanted.claim.name, "uid": ""}}
+        identity = {"metadata": {"namespace": namespace, "name": wanted.claim.name, "uid": ""}}
         with _replacing():
             templates = swap_checks.templates_of(api, namespace, wanted.claim.name)
-            refusal = swap_checks.creation_refusal(api, body, claim_facts(body | named), old)
+            refusal = swap_checks.creation_refusal(api, body, claim_facts(body | identity), old)
             return SwapChecks(
                 refusal=refusal or (swap_checks.deletion_refusal(api, old, pods) if old else ""),
-                templates={owner: claim_facts({**template, **named}) for owner, template in templates},
+                templates={owner: claim_facts({**template, **identity}) for owner, template in templates},
                 is_guarded=swap_checks.is_guarded(api, namespace, body),
             )
 
@@ -194,7 +194,7 @@ class KubeClaims:
             self._api.delete(f"{namespace_path(self._namespace)}/pods/{quote(pod.name, safe='')}", pod.uid)
 
     def wake_stateful_set(self, name: str, message: str) -> None:
-        # Any change wakes it. The right to the status cannot change what its Pods run.
+        # Any change wakes its controller. Permission for the status alone cannot change what its Pods run.
         path = f"/apis/apps/v1/namespaces/{quote(self._namespace, safe='')}/statefulsets/{quote(name, safe='')}/status"
         condition = {"type": "VolumeSwapped", "status": "True", "reason": "ClaimBound", "message": message}
         with _replacing():
@@ -214,8 +214,8 @@ class KubeClaims:
                 self._api.merge_patch(path, patch)
 
     def keep_volume(self, volume: PersistentVolumeFacts, restore_uid: str) -> None:
-        noted = {KEPT_BY: restore_uid, EARLIER_POLICY: str(volume.own_policy)}
-        self._change(volume, {"persistentVolumeReclaimPolicy": "Retain"}, annotations=noted)
+        annotations = {KEPT_BY: restore_uid, EARLIER_POLICY: str(volume.own_policy)}
+        self._change(volume, {"persistentVolumeReclaimPolicy": "Retain"}, annotations=annotations)
 
     def unkeep_volume(self, volume: PersistentVolumeFacts) -> None:
         spec = {"persistentVolumeReclaimPolicy": str(volume.own_policy)}
@@ -235,14 +235,14 @@ class KubeClaims:
             self._api.merge_patch(persistent_volume_path(volume.name), patch)
 
 
-def _uses(pod: Mapping[str, Any], claim: str) -> bool:
+def _uses(pod: Mapping[str, Any], pvc: str) -> bool:
     spec = pod.get("spec") or {}
-    named = ((each.get("persistentVolumeClaim") or {}).get("claimName") for each in spec.get("volumes") or ())
-    return bool(spec.get("nodeName")) and claim in named
+    pvc_names = ((each.get("persistentVolumeClaim") or {}).get("claimName") for each in spec.get("volumes") or ())
+    return bool(spec.get("nodeName")) and pvc in pvc_names
 
 
-def _pod_facts(found: Mapping[str, Any]) -> PodFacts:
-    metadata, has_ended = found["metadata"], (found.get("status") or {}).get("phase") in ("Succeeded", "Failed")
+def _pod_facts(pod: Mapping[str, Any]) -> PodFacts:
+    metadata, has_ended = pod["metadata"], (pod.get("status") or {}).get("phase") in ("Succeeded", "Failed")
     has_controller = has_ended or any(each.get("controller") for each in metadata.get("ownerReferences") or ())
     owners = {
         (each.get("apiVersion"), each.get("kind")): each["name"] for each in metadata.get("ownerReferences") or ()
@@ -261,16 +261,17 @@ def _pod_facts(found: Mapping[str, Any]) -> PodFacts:
     )
 
 
-def _fields(claim: Mapping[str, Any]) -> str:
-    spec = claim.get("spec") or {}
-    found = {name: spec[name] for name in CARRIED_OVER if spec.get(name)}
-    owned = {**found, "ownerReferences": claim["metadata"].get("ownerReferences") or []}
-    return next(text for text in map(json.dumps, (owned, found, {})) if len(text) <= MOST_FIELDS_CHARACTERS)
+def _fields(pvc: Mapping[str, Any]) -> str:
+    """Return the fields and owners that a PVC keeps in a rollback. If too long, drop the owners, then everything."""
+    spec = pvc.get("spec") or {}
+    fields = {name: spec[name] for name in CARRIED_OVER if spec.get(name)}
+    with_owners = {**fields, "ownerReferences": pvc["metadata"].get("ownerReferences") or []}
+    return next(text for text in map(json.dumps, (with_owners, fields, {})) if len(text) <= MOST_FIELDS_CHARACTERS)
 
 
 def _disowned(metadata: Mapping[str, Any]) -> list[Any]:
-    """managedFields, in which the manager of our label has nothing else. It keeps the label: if no entry is left, the
-    next apply finds all fields owned by `before-first-apply`."""
+    """Return managedFields in which the manager of our label owns only that label. One entry must remain, or the next
+    apply finds all fields owned by `before-first-apply`."""
     label = f"f:{RESTORE_TAG}"
     return [
         {**each, "fieldsV1": {"f:metadata": {"f:labels": {label: {}}}}}
@@ -283,14 +284,14 @@ def _disowned(metadata: Mapping[str, Any]) -> list[Any]:
 
 def claim_facts(found: Mapping[str, Any]) -> ClaimFacts:
     metadata, spec = found["metadata"], found.get("spec") or {}
-    requests, noted = (spec.get("resources") or {}).get("requests") or {}, metadata.get("annotations") or {}
+    requests, annotations = (spec.get("resources") or {}).get("requests") or {}, metadata.get("annotations") or {}
     return ClaimFacts(
         namespace=metadata["namespace"],
         name=metadata["name"],
         uid=metadata["uid"],
         phase=(found.get("status") or {}).get("phase") or "Pending",
         volume_name=spec.get("volumeName") or "",
-        storage_class=noted.get(OLD_STORAGE_CLASS) or spec.get("storageClassName") or "",
+        storage_class=annotations.get(OLD_STORAGE_CLASS) or spec.get("storageClassName") or "",
         access_modes=tuple(spec.get("accessModes") or ()),
         volume_mode=volume_mode_of(spec.get("volumeMode")),
         requested_bytes=quantity_bytes(str(requests.get("storage", "0"))),
@@ -298,31 +299,31 @@ def claim_facts(found: Mapping[str, Any]) -> ClaimFacts:
         wants_other_data=any(spec.get(field) for field in ("selector", "dataSource", "dataSourceRef")),
         deleting="deletionTimestamp" in metadata,
         labels=metadata.get("labels") or {},
-        annotations=noted,
+        annotations=annotations,
         version=metadata.get("resourceVersion", ""),
         finalizers=tuple(metadata.get("finalizers") or ()),
-        selected_node=noted.get(SELECTED_NODE, ""),
+        selected_node=annotations.get(SELECTED_NODE, ""),
         is_ephemeral=any(each.get("kind") == "Pod" for each in metadata.get("ownerReferences") or ()),
         creator_tags=creator_tags(metadata),
         fields=_fields(found),
-        names_volume=BIND_COMPLETED in noted and BOUND_BY_CONTROLLER not in noted,
+        names_volume=BIND_COMPLETED in annotations and BOUND_BY_CONTROLLER not in annotations,
         is_managed_by_restore=_disowned(metadata) != (metadata.get("managedFields") or []),
     )
 
 
 def persistent_volume_facts(found: Mapping[str, Any]) -> PersistentVolumeFacts:
     metadata, spec = found["metadata"], found.get("spec") or {}
-    csi, claim = csi_of(found), spec.get("claimRef") or {}
-    noted = metadata.get("annotations") or {}
+    csi, claim_ref = csi_of(found), spec.get("claimRef") or {}
+    annotations = metadata.get("annotations") or {}
     return PersistentVolumeFacts(
         name=metadata["name"],
         uid=metadata["uid"],
         phase=(found.get("status") or {}).get("phase") or "Pending",
         driver=csi.get("driver") or "",
         volume_handle=str(csi.get("volumeHandle") or "").lower(),
-        claim_namespace=claim.get("namespace") or "",
-        claim_name=claim.get("name") or "",
-        claim_uid=claim.get("uid") or "",
+        claim_namespace=claim_ref.get("namespace") or "",
+        claim_name=claim_ref.get("name") or "",
+        claim_uid=claim_ref.get("uid") or "",
         fs_type=csi.get("fsType") or "",
         restore_uid=(metadata.get("labels") or {}).get(RESTORE_TAG, ""),
         deleting="deletionTimestamp" in metadata,
@@ -334,8 +335,8 @@ def persistent_volume_facts(found: Mapping[str, Any]) -> PersistentVolumeFacts:
         zone=zone_of(found),
         options=options_of(found),
         reclaim_policy=_policy(spec.get("persistentVolumeReclaimPolicy")),
-        kept_by=noted.get(KEPT_BY, ""),
-        earlier_policy=_policy(noted[EARLIER_POLICY]) if EARLIER_POLICY in noted else None,
+        kept_by=annotations.get(KEPT_BY, ""),
+        earlier_policy=_policy(annotations[EARLIER_POLICY]) if EARLIER_POLICY in annotations else None,
     )
 
 
@@ -344,7 +345,7 @@ def _policy(text: object) -> ReclaimPolicy:
 
 
 def csi_of(volume: Mapping[str, Any]) -> Mapping[str, Any]:
-    """spec.csi of a v1 PersistentVolume. Empty if it is not a CSI volume.
+    """Return spec.csi of a v1 PersistentVolume; empty if it is not a CSI volume.
 
     A PersistentVolume from before the Cinder CSI driver keeps spec.cinder. Kubernetes gives it to that driver.
     """
@@ -355,27 +356,27 @@ def csi_of(volume: Mapping[str, Any]) -> Mapping[str, Any]:
 
 
 def quantity_bytes(text: str) -> int:
-    """A Kubernetes quantity in bytes, rounded up. An unreadable one counts as larger than any volume."""
-    most = 1 << 100
+    """Return a Kubernetes quantity in bytes, rounded up. An invalid one counts as larger than any volume."""
+    max_bytes = 1 << 100
     try:
-        size: int = math.ceil(min(parse_quantity(text), most))  # type: ignore[no-untyped-call]
+        size: int = math.ceil(min(parse_quantity(text), max_bytes))  # type: ignore[no-untyped-call]
     except (ValueError, ArithmeticError):
-        return most
+        return max_bytes
     return size
 
 
 def persistent_volume_body(wanted: NewPersistentVolume, namespace: str) -> dict[str, Any]:
-    claim = wanted.claim
+    pvc = wanted.claim
     csi: dict[str, Any] = {"driver": CSI_DRIVER, "volumeHandle": wanted.volume_id}
     if wanted.grows:
         csi["volumeAttributes"] = {RESIZE_REQUIRED: "true"}
-    if file_system := known_file_system(claim.fs_type):  # it may come from a status, which others can write
+    if file_system := known_file_system(pvc.fs_type):  # it may come from a status, which others can write
         csi["fsType"] = file_system
     spec = {
-        **_shared(claim),
+        **_shared(pvc),
         "capacity": {"storage": f"{wanted.size_gib}Gi"},
         "persistentVolumeReclaimPolicy": str(wanted.reclaim_policy),
-        "claimRef": {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "namespace": namespace, "name": claim.name},
+        "claimRef": {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "namespace": namespace, "name": pvc.name},
         "csi": csi,
     }
     if wanted.zone:
@@ -384,7 +385,7 @@ def persistent_volume_body(wanted: NewPersistentVolume, namespace: str) -> dict[
         "apiVersion": "v1",
         "kind": "PersistentVolume",
         "metadata": {
-            "name": claim.persistent_volume,
+            "name": pvc.persistent_volume,
             "labels": {RESTORE_TAG: wanted.restore_uid},
             "annotations": {PROVISIONED_BY: CSI_DRIVER, **({RESTORED_BACKUP: wanted.backup} if wanted.backup else {})},
         },
@@ -400,42 +401,41 @@ def zone_affinity(zone: str) -> dict[str, Any]:
 
 
 def claim_body(wanted: NewClaim) -> dict[str, Any]:
-    claim = wanted.claim
-    given = claim.metadata or ClaimMetadata()
-    # They come from a status, too.
+    pvc = wanted.claim
+    given = pvc.metadata or ClaimMetadata()
+    # Filter the labels and annotations: they come from a status, which others can write.
     kept = portable(given.labels, given.annotations, in_place=bool(wanted.fields)) or ClaimMetadata()
     carried = json.loads(wanted.fields or "{}")
-    metadata: dict[str, Any] = {"name": claim.name, "labels": {**kept.labels, RESTORE_TAG: wanted.restore_uid}}
+    metadata: dict[str, Any] = {"name": pvc.name, "labels": {**kept.labels, RESTORE_TAG: wanted.restore_uid}}
     if kept.annotations:
         metadata["annotations"] = dict(kept.annotations)
     if owners := carried.get("ownerReferences"):
-        # Blocking the deletion of an owner may need a right to that owner.
+        # blockOwnerDeletion may need a permission on the owner.
         metadata["ownerReferences"] = [{**each, "blockOwnerDeletion": False} for each in owners]
     return {
         "apiVersion": "v1",
         "kind": "PersistentVolumeClaim",
         "metadata": metadata,
         "spec": {
-            **_shared(claim),
-            "volumeName": claim.persistent_volume,
+            **_shared(pvc),
+            "volumeName": pvc.persistent_volume,
             "resources": {"requests": {"storage": f"{wanted.size_gib}Gi"}},
             **{name: carried[name] for name in CARRIED_OVER if name in carried},
         },
     }
 
 
-def _shared(claim: ClaimedVolume) -> dict[str, Any]:
-    """Fields that must be equal on both objects, or Kubernetes does not bind them. A missing class would become the
-    default class."""
+def _shared(pvc: ClaimedVolume) -> dict[str, Any]:
+    """Return the fields that must match for a PVC and its volume to bind. An omitted class would mean the default."""
     return {
-        "storageClassName": claim.storage_class,
-        "accessModes": list(claim.access_modes),
-        "volumeMode": str(claim.volume_mode),
+        "storageClassName": pvc.storage_class,
+        "accessModes": list(pvc.access_modes),
+        "volumeMode": str(pvc.volume_mode),
     }
 
 
-def _uid(made: Mapping[str, Any]) -> str:
-    return str(made["metadata"]["uid"])
+def _uid(raw: Mapping[str, Any]) -> str:
+    return str(raw["metadata"]["uid"])
 
 
 @contextmanager
@@ -454,8 +454,8 @@ def _replacing() -> Iterator[None]:
 
 @contextmanager
 def _rights(kind: str) -> Iterator[None]:
-    """Explains a missing right to `kind`. Not for claims: every installation has the right to those, and for them a
-    quota or an admission webhook answers 403, too."""
+    """Add to a Forbidden error how to grant permission for `kind`. Not for PVCs: every installation may use those, and
+    quotas or admission webhooks return 403 for them too."""
     try:
         yield
     except Forbidden as error:

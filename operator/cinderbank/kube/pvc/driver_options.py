@@ -22,31 +22,33 @@ _DELETION_SECRET = "volume.kubernetes.io/provisioner-deletion-secret-"  # noqa: 
 
 
 def class_facts(found: Mapping[str, Any]) -> ClassFacts | None:
-    """None for the class of another driver."""
+    """Return the facts of a StorageClass, or None if it belongs to another driver."""
     if found.get("provisioner") not in PROVISIONERS:
         return None
-    given = found.get("parameters") or {}
-    secrets = {each: pair for each in (PROVISIONER_SECRET, *SECRET_FIELDS) if (pair := _secret_of(given, each))}
+    parameters = found.get("parameters") or {}
+    secrets = {each: pair for each in (PROVISIONER_SECRET, *SECRET_FIELDS) if (pair := _secret_of(parameters, each))}
     terms = (each for term in found.get("allowedTopologies") or () for each in term.get("matchLabelExpressions") or ())
     return ClassFacts(
         name=found["metadata"]["name"],
-        volume_type=given.get("type", ""),
-        zones=(given["availability"],) if given.get("availability") else _zones(terms),
-        fs_type=known_file_system(given.get(f"{_PARAMETER}fstype") or given.get("fsType") or given.get("fstype") or ""),
+        volume_type=parameters.get("type", ""),
+        zones=(parameters["availability"],) if parameters.get("availability") else _zones(terms),
+        fs_type=known_file_system(
+            parameters.get(f"{_PARAMETER}fstype") or parameters.get("fsType") or parameters.get("fstype") or ""
+        ),
         deletes=found.get("reclaimPolicy") != "Retain",
         options=DriverOptions(secrets, tuple(found.get("mountOptions") or ())),
     )
 
 
-def _secret_of(given: Mapping[str, str], operation: str) -> tuple[str, str] | None:
-    old = "csi" + operation.title().replace("-", "") + "Secret"
+def _secret_of(parameters: Mapping[str, str], operation: str) -> tuple[str, str] | None:
+    legacy_prefix = "csi" + operation.title().replace("-", "") + "Secret"
     for namespace, name in (
         (f"{_PARAMETER}{operation}-secret-namespace", f"{_PARAMETER}{operation}-secret-name"),
-        (f"{old}Namespace", f"{old}Name"),
+        (f"{legacy_prefix}Namespace", f"{legacy_prefix}Name"),
         (f"{_PARAMETER}secret-namespace", f"{_PARAMETER}secret-name"),
     ):
-        if name in given:
-            return given.get(namespace, ""), given[name]
+        if name in parameters:
+            return parameters.get(namespace, ""), parameters[name]
     return None
 
 
@@ -55,26 +57,26 @@ def _zones(expressions: Any) -> tuple[str, ...]:
 
 
 def zone_of(volume: Mapping[str, Any]) -> str:
-    """The zone in the node affinity of a PersistentVolume; empty if there is none."""
+    """Return the zone in the node affinity of a PersistentVolume; empty if there is none."""
     required = ((volume.get("spec") or {}).get("nodeAffinity") or {}).get("required") or {}
     terms = (each for term in required.get("nodeSelectorTerms") or () for each in term.get("matchExpressions") or ())
     return next(iter(_zones(each for each in terms if each.get("operator") == "In")), "")
 
 
 def options_of(volume: Mapping[str, Any]) -> DriverOptions:
-    spec, noted = volume.get("spec") or {}, volume["metadata"].get("annotations") or {}
+    spec, annotations = volume.get("spec") or {}, volume["metadata"].get("annotations") or {}
     references = {operation: (spec.get("csi") or {}).get(name) or {} for operation, name in SECRET_FIELDS.items()}
-    references[PROVISIONER_SECRET] = {each: noted.get(_DELETION_SECRET + each) for each in ("namespace", "name")}
+    references[PROVISIONER_SECRET] = {each: annotations.get(_DELETION_SECRET + each) for each in ("namespace", "name")}
     secrets = {key: (each.get("namespace") or "", each["name"]) for key, each in references.items() if each.get("name")}
     return DriverOptions(secrets, tuple(spec.get("mountOptions") or ()))
 
 
 def add_options(volume: dict[str, Any], options: DriverOptions) -> None:
-    """Puts them into the body of a PersistentVolume."""
+    """Add the driver's Secret references and mount options to the body of a PersistentVolume."""
     for operation, (namespace, name) in options.secrets.items():
         if operation == PROVISIONER_SECRET:
-            noted = {f"{_DELETION_SECRET}namespace": namespace, f"{_DELETION_SECRET}name": name}
-            volume["metadata"]["annotations"] |= noted
+            annotations = {f"{_DELETION_SECRET}namespace": namespace, f"{_DELETION_SECRET}name": name}
+            volume["metadata"]["annotations"] |= annotations
         else:
             volume["spec"]["csi"][SECRET_FIELDS[operation]] = {"namespace": namespace, "name": name}
     if options.mount_options and volume["spec"]["volumeMode"] != "Block":

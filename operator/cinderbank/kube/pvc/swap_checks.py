@@ -1,7 +1,6 @@
-"""Asks the API server what it would refuse during a swap. Every write here is a dry run.
+"""Checks what the API server would refuse during a rollback. Every write here is a dry run.
 
-Admission runs before the API server looks whether the name is free. So the dry run of a PVC that still exists is
-answered with the refusal if there is one, and otherwise with 409.
+Admission precedes the name check, so creating a PVC that still exists returns any refusal, and otherwise 409.
 """
 
 from __future__ import annotations
@@ -33,24 +32,24 @@ class Quota(NamedTuple):
     hard: Mapping[str, str]
 
 
-def templates_of(api: KubeApi, namespace: str, claim: str) -> Iterator[tuple[str, Object]]:
-    """Yields the name of each StatefulSet that would create a PVC of this name, and its template."""
-    prefix, _, ordinal = claim.rpartition("-")
-    for found in api.list_all(f"/apis/apps/v1/namespaces/{quote(namespace, safe='')}/statefulsets"):
-        name = found["metadata"]["name"]
-        for template in found["spec"].get("volumeClaimTemplates") or ():
+def templates_of(api: KubeApi, namespace: str, pvc: str) -> Iterator[tuple[str, Object]]:
+    """Yield the name of each StatefulSet that would create a PVC of this name, and its template."""
+    prefix, _, ordinal = pvc.rpartition("-")
+    for stateful_set in api.list_all(f"/apis/apps/v1/namespaces/{quote(namespace, safe='')}/statefulsets"):
+        name = stateful_set["metadata"]["name"]
+        for template in stateful_set["spec"].get("volumeClaimTemplates") or ():
             if ordinal.isdigit() and prefix == f"{template.get('metadata', {}).get('name')}-{name}":
                 yield name, template
 
 
 def is_guarded(api: KubeApi, namespace: str, body: Object) -> bool:
-    """True if the guard refuses this PVC when it lacks the label of its restore."""
+    """Return True if the admission policy that guards rollbacks refuses this PVC without the label of its restore."""
     labels = {key: value for key, value in body["metadata"]["labels"].items() if key != RESTORE_TAG}
     return SWAP_GUARD in _create(api, namespace, {**body, "metadata": {**body["metadata"], "labels": labels}})
 
 
 def creation_refusal(api: KubeApi, body: Object, new: ClaimFacts, old: ClaimFacts | None) -> str:
-    """Why the PVC would be refused once `old` is gone. Empty if it would be admitted."""
+    """Return why the new PVC would be refused once `old` is gone; empty if it would be admitted."""
     quotas = [
         Quota(each["metadata"]["name"], each.get("status", {}).get("used") or {}, each["spec"].get("hard") or {})
         for each in api.list_all(f"{namespace_path(new.namespace)}/resourcequotas")
@@ -67,7 +66,7 @@ def creation_refusal(api: KubeApi, body: Object, new: ClaimFacts, old: ClaimFact
 
 
 def deletion_refusal(api: KubeApi, old: ClaimFacts, pods: Sequence[PodFacts]) -> str:
-    """Why the PVC or one of its Pods cannot be deleted. Empty if all can."""
+    """Return why the PVC or one of its Pods cannot be deleted; empty if all can."""
     uids = {claim_path(old.namespace, old.name): old.uid}
     uids |= {f"{namespace_path(old.namespace)}/pods/{quote(pod.name, safe='')}": pod.uid for pod in pods}
     refusals = (_refusal(partial(api.delete, path, uid, dryRun=["All"])) for path, uid in uids.items())
@@ -95,10 +94,9 @@ def _shortages(quota: Quota, new: ClaimFacts, old: ClaimFacts | None) -> Iterato
             yield f"the quota {quota.name} limits {key} to {hard}, and {used} is in use"
 
 
-def _usage(claim: ClaimFacts) -> dict[str, int]:
-    """What a PVC counts for in a ResourceQuota."""
-    usage = {"persistentvolumeclaims": 1, "requests.storage": claim.requested_bytes}
-    of_class = {f"{claim.storage_class}.storageclass.storage.k8s.io/{key}": value for key, value in usage.items()}
+def _usage(pvc: ClaimFacts) -> dict[str, int]:
+    usage = {"persistentvolumeclaims": 1, "requests.storage": pvc.requested_bytes}
+    of_class = {f"{pvc.storage_class}.storageclass.storage.k8s.io/{key}": value for key, value in usage.items()}
     return {**usage, **of_class, "count/persistentvolumeclaims": 1}
 
 

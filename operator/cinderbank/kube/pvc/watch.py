@@ -1,6 +1,6 @@
-"""Watches PersistentVolumeClaims, where the operator may. It keeps none of them: at most one page of a list.
+"""Watches PVCs where the operator has permission, holding at most one page of a list in memory.
 
-The permission is optional, so Forbidden is no error. kopf does not run these watches, because a 403 ends all of its own.
+The permission is optional, so Forbidden is not an error. kopf is not used, because a 403 would end all its watches.
 """
 
 from __future__ import annotations
@@ -22,12 +22,12 @@ AGAIN_SECONDS = 1.0
 FAILED_SECONDS = 10.0
 REFUSED_SECONDS = 120.0
 BEGINNING = "1"
-"""A watch from this resourceVersion is refused, told that it is too old, or gets all that ever happened. So only
-who may watch lists all claims."""
+"""A watch from this resourceVersion is forbidden, has expired, or replays all events. So the PVCs are listed only once
+watching is known to be permitted."""
 
 
 class ClaimWatch(ListWatch):
-    """The PVCs of one namespace, or with "" of all. `on_event` is called with (is_gone, PVC), and may miss a deletion."""
+    """Watches the PVCs of one namespace ("" for all). `on_event` gets (is_gone, PVC), and may miss a deletion."""
 
     def __init__(self, api: KubeApi, namespace: str, on_event: Callable[[bool, Raw], None]) -> None:
         path = claim_path(namespace) if namespace else "/api/v1/persistentvolumeclaims"
@@ -66,7 +66,7 @@ class ClaimWatch(ListWatch):
 
 
 class ClaimWatches:
-    """Runs a ClaimWatch for each of `namespaces`, or one for the cluster, in threads that end with the process."""
+    """Runs a `PvcWatch` for each of `namespaces`, or one for the cluster, in threads that end with the process."""
 
     def __init__(self, api: KubeApi, namespaces: Sequence[str], on_event: Callable[[bool, Raw], None]) -> None:
         self._watches = {each: ClaimWatch(api, each, on_event) for each in namespaces or ("",)}

@@ -1,1 +1,1 @@
-"""Gives a restored volume to a PVC: binds, reserves, swaps in place, or populates."""
+"""Gives a restored volume to a PVC: by binding, reservation, rollback in place, or as a volume populator."""

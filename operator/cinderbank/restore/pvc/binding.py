@@ -1,16 +1,16 @@
 """The stage of a restore that gives the new volume to a PersistentVolumeClaim, and its clean-up.
 
-    volume ready ──► PersistentVolume (reserved for the claim) ──► PersistentVolumeClaim ──► Bound
+    volume ready ──► PersistentVolume (reserved for the PVC) ──► PersistentVolumeClaim ──► Bound
 
-| the claim | then |
+| the PVC | then |
 |---|---|
 | does not exist | it is created, and requests our PersistentVolume by name |
 | exists, is unbound and matches (class, size, access modes, volume mode) | Kubernetes binds it to our PersistentVolume |
 | is bound, requests another volume, or does not match | the restore fails, if possible before anything is created |
 
-The names of both follow from the restore's uid and spec, so after a lost answer they can be read directly. They count
-as ours only if their label has our uid. The clean-up deletes the claim, then the PersistentVolume, then the Cinder
-volume. It never deletes a claim that existed before the restore. restore.pvc.swap has the modes Reserve and Replace.
+The names of both follow from the restore's uid and spec, so after a lost response they can be read directly. They count
+as ours only if their label has our uid. The clean-up deletes the PVC, then the PersistentVolume, then the Cinder
+volume. It never deletes a PVC that existed before the restore. For Reserve and Replace, see `restore.pvc.rollback`.
 """
 
 from __future__ import annotations
@@ -72,7 +72,7 @@ class CreateClaim(Effect):
 
 @dataclass(frozen=True, slots=True)
 class DeleteClaim(Delete):
-    """The delete passes the uid, so that a newer claim with the same name stays."""
+    """Delete the PVC by its UID, so that a newer PVC with the same name stays."""
 
     intent = "delete-claim"
     kind = "persistentvolumeclaim"
@@ -84,7 +84,7 @@ class DeleteClaim(Delete):
 
 @dataclass(frozen=True, slots=True)
 class DeletePersistentVolume(Delete):
-    """This does not delete the Cinder volume."""
+    """Delete the PersistentVolume, but not its Cinder volume."""
 
     intent = "delete-persistent-volume"
     kind = "persistentvolume"
@@ -94,40 +94,37 @@ class DeletePersistentVolume(Delete):
         context.claims.delete_persistent_volume(self.name, self.resource_id)
 
 
-# What a tick observes.
-
-
 def with_claim(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
-    """Adds the claim and the PersistentVolume as they are now. Raises what the port raises."""
+    """Add the target PVC, its new PersistentVolume and its old one to the observation."""
     if seen.request.claim is None:
         return seen
-    asked, claims, name = seen.request.claim, context.claims, seen.new_volume_name
-    persistent = claims.find_persistent_volume(name) if name else None
-    old = claims.find_persistent_volume(asked.old_volume) if is_object_name(asked.old_volume) else None
-    if old is not None and not old.names_claim(seen.identity.namespace, asked.name):
+    target, pvcs, name = seen.request.claim, context.claims, seen.new_volume_name
+    pv = pvcs.find_persistent_volume(name) if name else None
+    old = pvcs.find_persistent_volume(target.old_volume) if is_object_name(target.old_volume) else None
+    if old is not None and not old.names_claim(seen.identity.namespace, target.name):
         old = None  # anybody can write any name into spec
-    return replace(seen, claim=claims.find_claim(asked.name), persistent_volume=persistent, old_volume=old)
+    return replace(seen, claim=pvcs.find_claim(target.name), persistent_volume=pv, old_volume=old)
 
 
 def with_pods(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
-    """MUST come before the claim is read: if the old claim then still exists, no listed Pod has the new one."""
+    """Add the Pods that use the PVC. Read the PVC afterwards: if it is still the old one, none of them has the new."""
     return replace(seen, pods=context.claims.pods_using(known(seen.request.claim).name))
 
 
 def with_planned_class(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
-    """Adds the StorageClass that the claim will have. The claim and the backup MUST have been observed."""
-    asked = seen.request.claim
-    return seen if asked is None else with_class(seen, context, _plan(seen, asked).storage_class)
+    """Add the StorageClass that the PVC will have. The PVC and the backup must have been observed."""
+    target = seen.request.claim
+    return seen if target is None else with_class(seen, context, _plan(seen, target).storage_class)
 
 
 def proposed_claim(seen: RestoreObserved) -> ClaimedVolume:
-    """What `planned_claim` returns if it has no objection."""
+    """Return the properties that `plan_pvc` would choose, without its checks."""
     return _plan(seen, known(seen.request.claim))
 
 
 def with_claim_to_bind(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
-    """Once the new volume exists: adds claim and PersistentVolume, and before there is one the StorageClass, and
-    whether nodes are in the zone."""
+    """Once the new volume exists, add the PVC and the PersistentVolume to the observation. Until there is a
+    PersistentVolume, also add the StorageClass and whether the volume's zone has nodes."""
     if seen.request.claim is None or all(v.status in BEING_MADE for v in seen.volumes):
         return seen
     seen = with_claim(seen, context)
@@ -139,53 +136,48 @@ def with_claim_to_bind(seen: RestoreObserved, context: TickContext) -> RestoreOb
 
 
 def _ours(o: RestoreObserved) -> tuple[ClaimFacts | None, PersistentVolumeFacts | None]:
-    """The claim and the PersistentVolume, as far as this restore created them. The claim that a swap creates again is
-    the user's, like the one before it."""
-    claim, persistent = o.claim if o.request.mode is ClaimMode.CREATE else None, o.persistent_volume
+    """Return the PVC and the PersistentVolume, each if this restore created it. A rollback's new PVC is the user's."""
+    pvc, pv = o.claim if o.request.mode is ClaimMode.CREATE else None, o.persistent_volume
     return (
-        claim if claim is not None and claim.restore_uid == o.identity.uid else None,
-        persistent if persistent is not None and persistent.restore_uid == o.identity.uid else None,
+        pvc if pvc is not None and pvc.restore_uid == o.identity.uid else None,
+        pv if pv is not None and pv.restore_uid == o.identity.uid else None,
     )
 
 
 def claim_temporaries(seen: RestoreObserved) -> tuple[Temporary, ...]:
-    """The claim and PersistentVolume that this restore created."""
     kinds = zip((DeleteClaim.kind, DeletePersistentVolume.kind), _ours(seen), strict=True)
     return tuple(Temporary(kind, found.uid, found.name) for kind, found in kinds if found is not None)
 
 
-# What comes next.
-
-
 def planned_claim(o: RestoreObserved, size_gib: int) -> ClaimedVolume | BackOff | None:
-    """Decides the properties of the claim before anything is created: those in spec, then those of the existing claim,
-    then those of the backed-up claim. None if no claim was requested."""
-    asked = o.request.claim
-    if asked is None:
+    """Choose the PVC's properties: from the spec, else the existing PVC, else the backed-up one. Return None if no PVC
+    is requested. Back off while the existing PVC is being deleted, and raise if it cannot get the volume."""
+    target = o.request.claim
+    if target is None:
         return None
-    plan = _plan(o, asked)
+    plan = _plan(o, target)
     if o.persistent_volume is not None:
         raise name_taken(plan.persistent_volume)
     if o.claim is not None:
-        is_created = asked.mode is ClaimMode.CREATE
+        is_created = target.mode is ClaimMode.CREATE
         problem = _misfit(o.claim, plan, size_gib) if is_created else _incompatible(o.claim, plan, size_gib)
         if isinstance(problem, Conflict):
             return BackOff(problem)
-        problem = problem or _would_be_formatted(o, asked, plan)
+        problem = problem or _would_be_formatted(o, target, plan)
         if problem is not None:
             raise problem
     return plan
 
 
-def _would_be_formatted(o: RestoreObserved, asked: ClaimRequest, plan: ClaimedVolume) -> InvalidSpec | None:
-    """The driver formats a volume at its first mount if it finds no file system. That would destroy, for example, what
-    a database wrote to a block device."""
+def _would_be_formatted(o: RestoreObserved, target: ClaimRequest, plan: ClaimedVolume) -> InvalidSpec | None:
+    """Return an error if the backup of a Block PVC would implicitly get the mode Filesystem. The driver formats a
+    volume without a file system at its first mount, which would destroy the data."""
     recorded = None if o.found is None else from_tags(o.found.tags)
     if (
         recorded is None
         or recorded.volume_mode is not VolumeMode.BLOCK
         or plan.volume_mode is VolumeMode.BLOCK
-        or asked.volume_mode is not None
+        or target.volume_mode is not None
     ):
         return None
     return InvalidSpec(
@@ -196,25 +188,25 @@ def _would_be_formatted(o: RestoreObserved, asked: ClaimRequest, plan: ClaimedVo
     )
 
 
-def _plan(o: RestoreObserved, asked: ClaimRequest) -> ClaimedVolume:
+def _plan(o: RestoreObserved, target: ClaimRequest) -> ClaimedVolume:
     recorded = None if o.found is None else from_tags(o.found.tags)
-    before = o.claim or recorded or ClaimedVolume(asked.name, "")
-    fs_type = asked.fs_type
+    base = o.claim or recorded or ClaimedVolume(target.name, "")
+    fs_type = target.fs_type
     if fs_type is None:
         fs_type = "" if recorded is None else recorded.fs_type
         if o.old_volume is not None and o.found is not None and not _records_file_system(o.found.tags):
             fs_type = known_file_system(o.old_volume.fs_type)
-    volume_mode = asked.volume_mode or before.volume_mode
-    mapped = before.storage_class if o.claim else asked.storage_classes.get(before.storage_class, before.storage_class)
+    volume_mode = target.volume_mode or base.volume_mode
+    mapped = base.storage_class if o.claim else target.storage_classes.get(base.storage_class, base.storage_class)
     creator = _creator(o, recorded)
     return ClaimedVolume(
-        name=asked.name,
+        name=target.name,
         persistent_volume=persistent_volume_name(o.identity.uid),
-        storage_class=mapped if asked.storage_class is None else asked.storage_class,
-        access_modes=asked.access_modes or before.access_modes or ("ReadWriteOnce",),
+        storage_class=mapped if target.storage_class is None else target.storage_class,
+        access_modes=target.access_modes or base.access_modes or ("ReadWriteOnce",),
         volume_mode=volume_mode,
         fs_type=fs_type if volume_mode is VolumeMode.FILESYSTEM else "",
-        metadata=_metadata(o, asked, recorded, creator),
+        metadata=_metadata(o, target, recorded, creator),
         creator=creator,
     )
 
@@ -226,6 +218,7 @@ def _records_file_system(tags: Mapping[str, str]) -> bool:
 
 
 def _creator(o: RestoreObserved, recorded: ClaimedVolume | None) -> Creator | None:
+    """Return what created the backed-up PVC. A controller counts as guessed if the metadata may not suit it."""
     if o.found is None or (source := lineage.claim_of(o.found.tags, o.found.volume_metadata)) is None:
         return None
     metadata = recorded.metadata if recorded else None
@@ -240,37 +233,38 @@ def _creator(o: RestoreObserved, recorded: ClaimedVolume | None) -> Creator | No
 
 
 def _metadata(
-    o: RestoreObserved, asked: ClaimRequest, recorded: ClaimedVolume | None, creator: Creator | None
+    o: RestoreObserved, target: ClaimRequest, recorded: ClaimedVolume | None, creator: Creator | None
 ) -> ClaimMetadata | None:
-    if asked.mode is ClaimMode.REPLACE and o.claim is not None:
+    """Return the new PVC's labels and annotations. Under another name or namespace, those of its owner are omitted."""
+    if target.mode is ClaimMode.REPLACE and o.claim is not None:
         return portable(o.claim.labels, o.claim.annotations, in_place=True)
     if o.found is None or recorded is None or recorded.metadata is None:
         return None
-    if lineage.claim_of(o.found.tags, {}) == (o.identity.namespace, asked.name):
+    if lineage.claim_of(o.found.tags, {}) == (o.identity.namespace, target.name):
         return recorded.metadata
     kept = without_owner(recorded.metadata)
-    if creator is None or creator.kind is not CreatorKind.CONTROLLER or recorded.name != asked.name:
+    if creator is None or creator.kind is not CreatorKind.CONTROLLER or recorded.name != target.name:
         return kept
-    # These two are not a deployment tool's here. The controller selects by them, in any namespace.
+    # Here these two labels belong to the controller, which selects by them in any namespace, not to a deployment tool.
     own = {key: it for key, it in recorded.metadata.labels.items() if key in (MANAGED_BY, "app.kubernetes.io/instance")}
     return replace(kept, labels={**kept.labels, **own})
 
 
 def claim_warnings(o: RestoreObserved, plan: ClaimedVolume | None) -> Iterator[Warned]:
-    """What the planned claim has only by default, and what it lacks of the backed-up one."""
-    asked, found = o.request.claim, o.found
-    if asked is None or found is None or plan is None:
+    """Yield warnings about PVC properties that fall back to defaults, and labels or annotations that are lost."""
+    target, found = o.request.claim, o.found
+    if target is None or found is None or plan is None:
         return
     recorded = from_tags(found.tags)
     is_mounted, is_undescribed = plan.volume_mode is VolumeMode.FILESYSTEM, recorded is None and o.claim is None
     defaults = []
-    if is_mounted and asked.fs_type is None:
-        if recorded is None and asked.volume_mode is None:
+    if is_mounted and target.fs_type is None:
+        if recorded is None and target.volume_mode is None:
             defaults.append("volumeMode (it becomes Filesystem, and the first mount FORMATS a volume with raw data)")
         if not plan.fs_type and not _records_file_system(found.tags):
             defaults.append("fsType (it becomes ext4, and a volume with xfs cannot be mounted)")
-    was_claimed = lineage.claim_of({}, found.volume_metadata) is not None
-    if is_undescribed and was_claimed and asked.storage_class is None:
+    had_pvc = lineage.claim_of({}, found.volume_metadata) is not None
+    if is_undescribed and had_pvc and target.storage_class is None:
         defaults.append("storageClassName (it gets none)")
     if defaults:
         yield Warned(
@@ -278,61 +272,59 @@ def claim_warnings(o: RestoreObserved, plan: ClaimedVolume | None) -> Iterator[W
             f"the backup does not record the PVC's {', '.join(defaults)}. Unless that is correct, set it in"
             " spec.target.persistentVolumeClaim (--set target.persistentVolumeClaim.FIELD=VALUE)",
         )
-    if asked.mode is ClaimMode.RESERVE:
-        lacks = []  # the claim comes from its manifest
-    elif asked.mode is ClaimMode.REPLACE and o.claim is not None:
-        lacks = list(_lacks(plan.metadata, plan.metadata, None)) if plan.metadata else []
+    if target.mode is ClaimMode.RESERVE:
+        missing = []  # the PVC comes from its manifest
+    elif target.mode is ClaimMode.REPLACE and o.claim is not None:
+        missing = list(_lacks(plan.metadata, plan.metadata, None)) if plan.metadata else []
     elif recorded is not None and recorded.metadata is not None and plan.metadata is not None:
-        lacks = list(_lacks(recorded.metadata, plan.metadata, o.claim))
-    elif o.claim is None and (recorded is not None or was_claimed):
-        lacks = ["labels, because the backup has none"]
+        missing = list(_lacks(recorded.metadata, plan.metadata, o.claim))
+    elif o.claim is None and (recorded is not None or had_pvc):
+        missing = ["labels, because the backup has none"]
     else:
-        lacks = []
-    if lacks:
+        missing = []
+    if missing:
         yield Warned(
             "ClaimLabelsNotRestored",
-            f'PVC "{plan.name}" does not get {"; nor ".join(lacks)}. If a policy should select it, check its labels',
+            f'PVC "{plan.name}" does not get {"; nor ".join(missing)}. If a policy should select it, check its labels',
         )
 
 
-def _lacks(had: ClaimMetadata, planned: ClaimMetadata, existing: ClaimFacts | None) -> Iterator[str]:
-    has = existing or planned
-    keys = {key for key, _ in had.labels.items() - has.labels.items()} | had.annotations.keys() - has.annotations.keys()
+def _lacks(old: ClaimMetadata, planned: ClaimMetadata, existing: ClaimFacts | None) -> Iterator[str]:
+    new = existing or planned
+    keys = {key for key, _ in old.labels.items() - new.labels.items()} | old.annotations.keys() - new.annotations.keys()
     if keys:
-        why = "it exists and is not changed" if existing else "the tool that owns the original could prune a copy"
-        yield f"{', '.join(sorted(keys)[:MOST_NAMED])}{', ...' * (len(keys) > MOST_NAMED)}, because {why}"
-    if had.left_out:
-        yield f"labels or annotations that were too large or invalid ({', '.join(had.left_out)})"
+        cause = "it exists and is not changed" if existing else "the tool that owns the original could prune a copy"
+        yield f"{', '.join(sorted(keys)[:MOST_NAMED])}{', ...' * (len(keys) > MOST_NAMED)}, because {cause}"
+    if old.left_out:
+        yield f"labels or annotations that were too large or invalid ({', '.join(old.left_out)})"
 
 
 def claim_stage(o: RestoreObserved, volume: VolumeFacts) -> Step | None:
-    """The next step once the volume is ready. None if no claim was requested, or if it is bound."""
-    asked, plan = o.request.claim, o.memory.claim
-    if asked is None or plan is None:
+    """Return the next step to bind the finished volume to its PVC. None if it is bound, or no PVC was requested."""
+    target, plan = o.request.claim, o.memory.claim
+    if target is None or plan is None:
         return None
-    claim, persistent = o.claim, o.persistent_volume
-    problem = None if claim is None else _misfit(claim, plan, volume.size_gib)
+    pvc, pv = o.claim, o.persistent_volume
+    problem = None if pvc is None else _misfit(pvc, plan, volume.size_gib)
     if isinstance(problem, Conflict):
         return BackOff(problem)
     if problem is not None:
         raise problem
-    if (step := persistent_volume_stage(o, volume)) or persistent is None:
+    if (step := persistent_volume_stage(o, volume)) or pv is None:
         return step
-    if claim is None:
+    if pvc is None:
         gone = ResourceFailed(f"PersistentVolumeClaim {plan.name} disappeared", reason="ClaimLost")
         first = before_fresh_try(o, intents.CLAIM, gone)
         return first or CreateClaim(NewClaim(plan, volume.size_gib, o.identity.uid))
-    if claim.phase == "Bound" and is_bound(claim, persistent):
+    if pvc.phase == "Bound" and is_bound(pvc, pv):
         return None
-    message = (
-        f"PersistentVolumeClaim {claim.name} is {claim.phase}; waiting for Kubernetes to bind it to {persistent.name}"
-    )
+    message = f"PersistentVolumeClaim {pvc.name} is {pvc.phase}; waiting for Kubernetes to bind it to {pv.name}"
     age = age_seconds(o, intents.CLAIM) or age_seconds(o, intents.PERSISTENT_VOLUME)
     return Wait(poll_seconds(age), "BindingClaim", message)
 
 
 def persistent_volume_stage(o: RestoreObserved, volume: VolumeFacts) -> Step | None:
-    """Creates the PersistentVolume. None once it exists. Raises ResourceFailed if it is not as it was created."""
+    """Return the step that creates the PersistentVolume, or None if it exists. Raise ResourceFailed if it changed."""
     plan = known(o.memory.claim)
     if o.persistent_volume is None:
         gone = ResourceFailed(f"PersistentVolume {plan.persistent_volume} disappeared", reason="PersistentVolumeGone")
@@ -344,43 +336,43 @@ def persistent_volume_stage(o: RestoreObserved, volume: VolumeFacts) -> Step | N
 
 
 def mismatches(claim: ClaimFacts, plan: ClaimedVolume, size_gib: int) -> list[str]:
-    """Why Kubernetes would not bind the claim even to a volume that is reserved for it."""
-    wrong = []
+    """Return the reasons why Kubernetes would not bind the PVC even to a volume that is reserved for it."""
+    problems = []
     if claim.volume_mode != plan.volume_mode:
-        wrong.append(f"volumeMode {str(claim.volume_mode)!r} is not {str(plan.volume_mode)!r}")
-    if more := sorted(set(claim.access_modes) - set(plan.access_modes)):
-        wrong.append(f"the restore does not provide its accessModes {', '.join(more)}")
+        problems.append(f"volumeMode {str(claim.volume_mode)!r} is not {str(plan.volume_mode)!r}")
+    if extra := sorted(set(claim.access_modes) - set(plan.access_modes)):
+        problems.append(f"the restore does not provide its accessModes {', '.join(extra)}")
     if claim.requested_bytes > size_gib * GIB:
-        wrong.append(f"it requests more than {size_gib} GiB (see spec.target.sizeGiB)")
-    return wrong
+        problems.append(f"it requests more than {size_gib} GiB (see spec.target.sizeGiB)")
+    return problems
 
 
-def _incompatible(claim: ClaimFacts, plan: ClaimedVolume, size_gib: int, *more: str) -> InvalidSpec | None:
-    wrong = [*more, *mismatches(claim, plan, size_gib)]
-    if not wrong:
+def _incompatible(pvc: ClaimFacts, plan: ClaimedVolume, size_gib: int, *extra: str) -> InvalidSpec | None:
+    problems = [*extra, *mismatches(pvc, plan, size_gib)]
+    if not problems:
         return None
     return InvalidSpec(
-        f'PersistentVolumeClaim "{claim.name}" exists and does not match: {"; ".join(wrong)}. Delete it, or change'
+        f'PersistentVolumeClaim "{pvc.name}" exists and does not match: {"; ".join(problems)}. Delete it, or change'
         " spec.target accordingly",
         reason="ClaimIncompatible",
     )
 
 
-def _misfit(claim: ClaimFacts, plan: ClaimedVolume, size_gib: int) -> CinderbankError | None:
-    """Why the existing claim cannot get the volume. Conflict if the claim is being deleted."""
-    what = f'PersistentVolumeClaim "{claim.name}"'
-    if claim.deleting:
+def _misfit(pvc: ClaimFacts, plan: ClaimedVolume, size_gib: int) -> CinderbankError | None:
+    """Return why the existing PVC cannot get the volume, or None. The error is a Conflict if it is being deleted."""
+    what = f'PersistentVolumeClaim "{pvc.name}"'
+    if pvc.deleting:
         return Conflict(f"{what} is being deleted; waiting until it is gone", reason="ClaimDeleting")
-    if claim.volume_name not in ("", plan.persistent_volume):
+    if pvc.volume_name not in ("", plan.persistent_volume):
         return InvalidSpec(
-            f'{what} already has the volume "{claim.volume_name}", and a restore does not replace it by default; use'
+            f'{what} already has the volume "{pvc.volume_name}", and a restore does not replace it by default; use'
             " `cinderbank rollback` (the mode Replace), or set another name in spec.target.persistentVolumeClaim.name",
             reason="ClaimBound",
         )
-    more = ["it has a selector or a data source"] * claim.wants_other_data
-    if claim.storage_class != plan.storage_class:
-        more.append(f"storageClassName {claim.storage_class!r} is not {plan.storage_class!r}")
-    return _incompatible(claim, plan, size_gib, *more)
+    extra = ["it has a selector or a data source"] * pvc.wants_other_data
+    if pvc.storage_class != plan.storage_class:
+        extra.append(f"storageClassName {pvc.storage_class!r} is not {plan.storage_class!r}")
+    return _incompatible(pvc, plan, size_gib, *extra)
 
 
 def _not_ours(
@@ -407,86 +399,84 @@ def name_taken(name: str) -> ResourceFailed:
 
 
 def claim_listed(o: RestoreObserved, memory: RestoreMemory) -> RestoreMemory:
-    """Memory after an observation of our claim and PersistentVolume."""
-    claim, persistent = _ours(o)
-    memory = intents.listed(memory, intents.PERSISTENT_VOLUME, [] if persistent is None else [persistent.uid])
-    return intents.listed(memory, intents.CLAIM, [] if claim is None else [claim.uid])
+    """Return the persisted state with the observed PVC and PersistentVolume recorded in their intents."""
+    pvc, pv = _ours(o)
+    memory = intents.listed(memory, intents.PERSISTENT_VOLUME, [] if pv is None else [pv.uid])
+    return intents.listed(memory, intents.CLAIM, [] if pvc is None else [pvc.uid])
 
 
 def claim_cleanup(o: RestoreObserved) -> Step | None:
-    """Delete the claim and PersistentVolume that this restore created. None if neither exists."""
-    claim, persistent = _ours(o)
-    if claim is not None:
-        return _delete(o, DeleteClaim(claim.uid, name=claim.name), claim.deleting, "once no Pod uses it")
-    if persistent is not None:
-        delete = DeletePersistentVolume(persistent.uid, name=persistent.name)
-        return _delete(o, delete, persistent.deleting, "once its PVC is deleted")
+    """Return the next step to delete the PVC and PersistentVolume that this restore created, or None."""
+    pvc, pv = _ours(o)
+    if pvc is not None:
+        return _delete(o, DeleteClaim(pvc.uid, name=pvc.name), pvc.deleting, "once no Pod uses it")
+    if pv is not None:
+        delete = DeletePersistentVolume(pv.uid, name=pv.name)
+        return _delete(o, delete, pv.deleting, "once its PVC is deleted")
     return None
 
 
-def _delete(o: RestoreObserved, delete: DeleteClaim | DeletePersistentVolume, is_going: bool, when: str) -> Step:
-    if not is_going:
+def _delete(o: RestoreObserved, delete: DeleteClaim | DeletePersistentVolume, is_deleting: bool, when: str) -> Step:
+    if not is_deleting:
         return paced(o, delete)
     age = age_seconds(o, delete.intent)
     return Wait(poll_seconds(age), "CleaningUp", f"{delete.kind} {delete.name} will be deleted {when}")
 
 
 def claim_kept(o: RestoreObserved) -> Wait | None:
-    """The restored volume is not deleted while a swap keeps it, or a claim has it that this restore did not create."""
-    asked, claim, persistent = o.request.claim, o.claim, o.persistent_volume
-    if asked is None or persistent is None:
+    """Return a wait that blocks the volume's deletion while a rollback retains it, or someone else's PVC has it."""
+    target, pvc, pv = o.request.claim, o.claim, o.persistent_volume
+    if target is None or pv is None:
         return None
-    our_claim, our_volume = _ours(o)
-    if our_volume is None and persistent.volume_handle != o.memory.created_volume_id:
+    our_pvc, our_volume = _ours(o)
+    if our_volume is None and pv.volume_handle != o.memory.created_volume_id:
         return None
-    if persistent.kept_by:
+    if pv.kept_by:
         message = (
-            f"another VolumeRestore retains PersistentVolume {persistent.name} so that its rollback can be undone, so"
+            f"another VolumeRestore retains PersistentVolume {pv.name} so that its rollback can be undone, so"
             " the volume is not deleted. Delete that PersistentVolume, or set spec.onDelete to Detach to delete only"
             " the VolumeRestore"
         )
         return Wait(HELD_BEAT_SECONDS, HELD, message)
-    who = ""
-    if persistent.claim_name and not persistent.names_claim(o.identity.namespace, asked.name):
+    cause = ""
+    if pv.claim_name and not pv.names_claim(o.identity.namespace, target.name):
         # The name of a PVC in another namespace must not be shown.
-        who = f"a PVC other than {asked.name} has, or had, PersistentVolume {persistent.name}"
-    elif claim is not None and our_claim is None and _wants(claim, persistent):
-        who = f"PersistentVolumeClaim {claim.name} has the restored volume and does not belong to this restore"
-    if not who:
+        cause = f"a PVC other than {target.name} has, or had, PersistentVolume {pv.name}"
+    elif pvc is not None and our_pvc is None and _wants(pvc, pv):
+        cause = f"PersistentVolumeClaim {pvc.name} has the restored volume and does not belong to this restore"
+    if not cause:
         return None
     return Wait(
         HELD_BEAT_SECONDS,
         HELD,
-        f"{who}, so the volume is not deleted. Delete that PVC and then the PersistentVolume, or set spec.onDelete to"
+        f"{cause}, so the volume is not deleted. Delete that PVC and then the PersistentVolume, or set spec.onDelete to"
         " Detach to delete only the VolumeRestore",
     )
 
 
-def _wants(claim: ClaimFacts, persistent: PersistentVolumeFacts) -> bool:
-    """True if the claim is bound to the volume, or will be: someone who moves a volume by hand clears the uid in its
-    claimRef."""
-    if not claim.volume_name:
-        return persistent.claim_uid in ("", claim.uid)
-    return claim.volume_name == persistent.name
+def _wants(pvc: ClaimFacts, pv: PersistentVolumeFacts) -> bool:
+    """Return True if the PVC is or will be bound to the volume. Moving a volume by hand clears `claimRef.uid`."""
+    if not pvc.volume_name:
+        return pv.claim_uid in ("", pvc.uid)
+    return pvc.volume_name == pv.name
 
 
 def volume_name(o: RestoreObserved, source: VolumeFacts) -> str:
-    """Name of the new volume. For a claim it is the name of the PersistentVolume, as with the CSI driver: the driver
-    takes an existing volume with the name that it is about to create for its own."""
+    """Return the name of the new volume. For a PVC the default is the name of the PersistentVolume, as with the CSI
+    driver, which would adopt an existing volume with a name that it is about to create."""
     if o.request.volume_name or o.request.claim is None:
         return o.request.volume_name or source.name
     return persistent_volume_name(o.identity.uid)
 
 
 def source_metadata(o: RestoreObserved, source: VolumeFacts) -> Mapping[str, str]:
-    """Metadata from the backed-up volume, and the marks of its line. For a claim, the CSI driver's keys are added with
-    their new values."""
+    """Return the backed-up volume's metadata with lineage marks and, for a PVC, the CSI driver's updated keys."""
     kept = kept_metadata(source.metadata) | lineage.marks_of_restored(source.id, source.metadata, o.now)
     return kept if o.request.claim is None else kept | claim_names(o)
 
 
 def claim_names(o: RestoreObserved) -> dict[str, str]:
-    """The metadata that the CSI driver gives to the volume of a claim."""
+    """Return the metadata that the CSI driver gives to the volume of a PVC."""
     return {
         lineage.CSI_CLAIM_NAMESPACE: o.identity.namespace,
         lineage.CSI_CLAIM_NAME: known(o.request.claim).name,

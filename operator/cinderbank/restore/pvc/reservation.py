@@ -1,4 +1,4 @@
-"""What is checked and done until the new volume is reserved for its claim. restore.pvc.swap goes on from there."""
+"""The checks and steps that reserve the new volume for its PVC. `restore.pvc.rollback` continues from there."""
 
 from __future__ import annotations
 
@@ -17,7 +17,8 @@ from cinderbank.runs.steps import BackOff, Step
 
 
 def refuse_taken(o: RestoreObserved) -> BackOff | None:
-    """Raises InvalidSpec if another restore comes first: a claim would be bound to either of two reserved volumes."""
+    """Raise InvalidSpec if an earlier restore targets the same PVC, which could then bind to either reserved volume.
+    Return a back-off instead if that restore is committed or ending."""
     rival = None if o.request.dry_run else _rival(o)
     if rival is None:
         return None
@@ -27,11 +28,11 @@ def refuse_taken(o: RestoreObserved) -> BackOff | None:
 
 
 def _rival(o: RestoreObserved) -> Peer | None:
-    me = next((each for each in o.peers if each.uid == o.identity.uid), None)
+    own = next((each for each in o.peers if each.uid == o.identity.uid), None)
     for each in o.peers:
-        if each is me or each.claim != known(o.request.claim).name or each.is_final or each.outcome == Phase.COMPLETED:
+        if each is own or each.claim != known(o.request.claim).name or each.is_final or each.outcome == Phase.COMPLETED:
             continue
-        is_first = each.stage is not None or me is None or (each.created, each.name) < (me.created, me.name)
+        is_first = each.stage is not None or own is None or (each.created, each.name) < (own.created, own.name)
         if is_first and {each.mode, o.request.mode} != {ClaimMode.CREATE}:
             return each
     return None
@@ -45,26 +46,26 @@ def _taken_by(rival: Peer) -> str:
 
 
 def refuse_changed(o: RestoreObserved) -> None:
-    """With Replace: raises InvalidSpec unless the claim has the volume that spec names, and that can be kept."""
-    asked, claim, old = known(o.request.claim), o.claim, o.old_volume
-    has = claim.volume_name if claim else ""
-    if o.request.mode is not ClaimMode.REPLACE or (has and has == o.new_volume_name and o.memory.claim):
+    """In the mode Replace, raise InvalidSpec unless the PVC has the spec's `oldVolume` and that can be retained."""
+    target, pvc, old = known(o.request.claim), o.claim, o.old_volume
+    current = pvc.volume_name if pvc else ""
+    if o.request.mode is not ClaimMode.REPLACE or (current and current == o.new_volume_name and o.memory.claim):
         return
-    what = f'PersistentVolumeClaim "{asked.name}"'
-    if has != asked.old_volume:
-        said = f'has the volume "{has}"' if has else "has no volume" if claim else "does not exist"
+    what = f'PersistentVolumeClaim "{target.name}"'
+    if current != target.old_volume:
+        state = f'has the volume "{current}"' if current else "has no volume" if pvc else "does not exist"
         raise InvalidSpec(
-            f'{what} {said}, but spec.target.persistentVolumeClaim.oldVolume is "{asked.old_volume}". Nothing was'
+            f'{what} {state}, but spec.target.persistentVolumeClaim.oldVolume is "{target.old_volume}". Nothing was'
             " replaced. If you mean its current volume, name that in a new VolumeRestore",
             reason="ClaimChanged",
         )
-    if claim is None or not has:
+    if pvc is None or not current:
         return
-    if old is None or not is_bound(claim, old) or old.deleting:
-        problem = f'its PersistentVolume "{has}" is being deleted, is gone, or is not bound to it'
+    if old is None or not is_bound(pvc, old) or old.deleting:
+        problem = f'its PersistentVolume "{current}" is being deleted, is gone, or is not bound to it'
     elif old.driver != CSI_DRIVER:
         problem = f"its volume does not use the driver {CSI_DRIVER}"
-    elif claim.is_ephemeral:
+    elif pvc.is_ephemeral:
         problem = "it is deleted with its Pod"
     else:
         return
@@ -85,12 +86,12 @@ def swap_warnings(o: RestoreObserved) -> Iterator[Warned]:
             f'the PVC "{o.claim.name}" was created with spec.volumeName. Remove that from its manifest first: the'
             " field is immutable, so the manifest could not be applied after the rollback",
         )
-    if alone := [each.name for each in o.pods if not each.has_controller]:
-        yield Warned("PodNotRecreated", f"no controller recreates these Pods when they are deleted: {some_of(alone)}")
+    if bare := [each.name for each in o.pods if not each.has_controller]:
+        yield Warned("PodNotRecreated", f"no controller recreates these Pods when they are deleted: {some_of(bare)}")
 
 
 def reserve_stage(o: RestoreObserved, volume: VolumeFacts | None) -> Step:
-    """The next step once the new volume is whole. `volume` is None for an undo, whose PersistentVolume exists."""
+    """Return the next step to reserve the finished volume. An undo has its PersistentVolume, and passes no `volume`."""
     if waiting := refuse_taken(o):
         return waiting
     refuse_changed(o)

@@ -1,4 +1,4 @@
-"""Which volume the PVC of a swap has, and the steps that the swap and its put-back share."""
+"""Which volume the PVC of a rollback has, and the steps that the rollback and its revert share."""
 
 from __future__ import annotations
 
@@ -12,13 +12,13 @@ from cinderbank.runs.steps import Step, Wait
 
 
 def is_taken(o: RestoreObserved) -> bool:
-    """True once a claim is, or was, bound to the reserved volume. From then on it is the user's."""
-    volume, claim = o.persistent_volume, o.claim
+    """Return True once a PVC is, or was, bound to the reserved volume. From then on the volume is the user's."""
+    volume, pvc = o.persistent_volume, o.claim
     if volume is None or o.request.mode is ClaimMode.CREATE or not is_reserved_for_us(o, volume):
         return False
-    if claim is not None and volume.claim_uid == claim.uid:
-        return o.memory.outcome is not None or (claim.phase == "Bound" and is_bound(claim, volume))
-    return bool(volume.claim_uid) and o.request.undoes is None  # a kept volume names its last claim
+    if pvc is not None and volume.claim_uid == pvc.uid:
+        return o.memory.outcome is not None or (pvc.phase == "Bound" and is_bound(pvc, volume))
+    return bool(volume.claim_uid) and o.request.undoes is None  # a retained volume names its last PVC
 
 
 def is_reserved_for_us(o: RestoreObserved, volume: PersistentVolumeFacts) -> bool:
@@ -26,12 +26,12 @@ def is_reserved_for_us(o: RestoreObserved, volume: PersistentVolumeFacts) -> boo
     return is_ours and volume.names_claim(o.identity.namespace, known(o.request.claim).name)
 
 
-def old_claim(o: RestoreObserved, swap: Swap) -> ClaimFacts | None:
-    return o.claim if o.claim is not None and o.claim.uid == swap.claim_uid else None
+def old_claim(o: RestoreObserved, rollback: Swap) -> ClaimFacts | None:
+    return o.claim if o.claim is not None and o.claim.uid == rollback.claim_uid else None
 
 
 def has_new_volume(o: RestoreObserved) -> bool:
-    """Like `is_taken`, but False if a put-back has deleted the PVC that had the volume."""
+    """Return True if a PVC was bound to the reserved volume, unless a revert has deleted that PVC."""
     if not is_taken(o):
         return False
     volume = known(o.persistent_volume)
@@ -39,8 +39,8 @@ def has_new_volume(o: RestoreObserved) -> bool:
 
 
 def is_abandoned(o: RestoreObserved) -> bool:
-    """True if a swap that cannot give its PVC a volume may end. That lifts the guard, so a cancel is not enough while
-    the next PVC would get an empty volume."""
+    """Return True if a rollback that cannot give its PVC a volume may end. Ending lifts the admission guard, so a
+    cancel is not enough while the next PVC would get an empty volume."""
     return o.identity.deleting or (o.request.cancel and o.claim is not None and not o.claim.deleting)
 
 
@@ -48,30 +48,30 @@ def kept_note(o: RestoreObserved) -> str:
     return f"; its old volume is retained as PersistentVolume {o.old_volume.name}" if o.old_volume else ""
 
 
-def stop_pods(o: RestoreObserved, swap: Swap) -> Step | None:
-    """Only for a PVC that is being deleted. None once no Pod uses it."""
+def stop_pods(o: RestoreObserved, rollback: Swap) -> Step | None:
+    """Return the next step to stop the Pods of a PVC that is already being deleted. None once no Pod uses it."""
     if not o.pods:
         return None
     if running := tuple(each for each in o.pods if not each.deleting):
         return StopPods(running)
     message = f"waiting until these Pods have ended: {some_of([each.name for each in o.pods])}"
-    return Wait(max(stage_poll_seconds(o, swap), 1.0), "StoppingPods", message)
+    return Wait(max(stage_poll_seconds(o, rollback), 1.0), "StoppingPods", message)
 
 
-def remove_claim(o: RestoreObserved, swap: Swap, claim: ClaimFacts) -> Step:
-    """The next step towards the end of a PVC that is being deleted."""
-    if step := stop_pods(o, swap):
+def remove_claim(o: RestoreObserved, rollback: Swap, pvc: ClaimFacts) -> Step:
+    """Return the next step to finish the deletion of a PVC: stop its Pods, remove our finalizer, and wait."""
+    if step := stop_pods(o, rollback):
         return step
-    if claim.is_held:
-        return ReleaseClaim(claim)
-    message = f'the old PVC "{claim.name}" still has the finalizers {", ".join(claim.finalizers)}'
-    return Wait(stage_poll_seconds(o, swap), "BindingClaim", message)
+    if pvc.is_held:
+        return ReleaseClaim(pvc)
+    message = f'the old PVC "{pvc.name}" still has the finalizers {", ".join(pvc.finalizers)}'
+    return Wait(stage_poll_seconds(o, rollback), "BindingClaim", message)
 
 
-def return_claim(o: RestoreObserved, swap: Swap) -> Step | None:
-    """Hands a bound PVC back to the controllers of the application."""
-    if swap.stateful_set:
-        return WakeStatefulSet(swap)
+def return_claim(o: RestoreObserved, rollback: Swap) -> Step | None:
+    """Return the next step to hand a bound PVC back to the application's controllers, or None."""
+    if rollback.stateful_set:
+        return WakeStatefulSet(rollback)
     if o.claim is not None and o.claim.restore_uid == o.identity.uid and o.claim.is_managed_by_restore:
         return DisownClaim(o.claim)
     return None

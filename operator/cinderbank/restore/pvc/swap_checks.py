@@ -1,7 +1,7 @@
-"""Finds what would stop a swap half-way. It is checked in the plan, before the set commits, and before each deletion.
+"""Finds what would stop a rollback half-way. Checks run in the plan, before the commit, and before each deletion.
 
-The deletion of a PVC cannot be taken back. A finalizer, a quota or a webhook that stops the new PVC would also stop the
-put-back, so only these checks keep the application running.
+The deletion of a PVC cannot be undone. A finalizer, a quota or a webhook that stops the new PVC would also stop the
+revert, so only these checks keep the application running.
 """
 
 from __future__ import annotations
@@ -28,35 +28,35 @@ from cinderbank.runs.state import known
 from cinderbank.runs.steps import TickContext
 
 PATIENCE_SECONDS = 300
-"""How long a swap waits for an obstacle to go away. A Pod's termination grace period is added."""
+"""How long a rollback waits for an obstacle to go away. A Pod's termination grace period is added."""
 
 _PASSING_FINALIZERS = (SWAP_FINALIZER, "kubernetes.io/pvc-protection", "batch.kubernetes.io/job-tracking")
 
 
-def with_metadata_of(claim: ClaimFacts | None, plan: ClaimedVolume) -> ClaimedVolume:
-    """The planned PVC with the labels and annotations that the existing one has now."""
-    return replace(plan, metadata=portable(claim.labels, claim.annotations, in_place=True)) if claim else plan
+def with_metadata_of(pvc: ClaimFacts | None, plan: ClaimedVolume) -> ClaimedVolume:
+    """Return the planned PVC with the current labels and annotations of the existing one."""
+    return replace(plan, metadata=portable(pvc.labels, pvc.annotations, in_place=True)) if pvc else plan
 
 
 def with_checks(seen: RestoreObserved, context: TickContext, plan: ClaimedVolume, size_gib: int) -> RestoreObserved:
-    """The PVC and its Pods MUST have been observed. Raises what the port raises."""
+    """Add whether Kubernetes would let us delete and recreate the PVC. The PVC and its Pods must have been observed."""
     old = seen.claim
     wanted = NewClaim(with_metadata_of(old, plan), size_gib, seen.identity.uid, old.fields if old else "")
     return replace(seen, checks=context.claims.check_swap(wanted, old, seen.pods))
 
 
 def refuse_blocked(o: RestoreObserved, plan: ClaimedVolume, size_gib: int) -> None:
-    """For the plan. Raises InvalidSpec."""
+    """While planning, raise InvalidSpec if something would block the rollback."""
     if o.checks is None:
         return
-    # The guard of another restore is left to the rules for two restores into one PVC.
+    # Ignore a refusal by another restore's admission guard: `check_no_rival` handles that case.
     refusal = "" if SWAP_GUARD in o.checks.refusal else o.checks.refusal
     if found := obstacle(replace(o, checks=replace(o.checks, refusal=refusal)), plan, size_gib):
         raise found
 
 
 def obstacle(o: RestoreObserved, plan: ClaimedVolume, size_gib: int) -> InvalidSpec | None:
-    """Why the PVC must not be deleted now. `with_checks` MUST have been called."""
+    """Return why the PVC must not be deleted now, or None. `with_rollback_checks` must have been called."""
     checks, what = known(o.checks), f'the PVC "{plan.name}"'
     if foreign := [each for each in (o.claim.finalizers if o.claim else ()) if each not in _PASSING_FINALIZERS]:
         return InvalidSpec(
@@ -65,8 +65,8 @@ def obstacle(o: RestoreObserved, plan: ClaimedVolume, size_gib: int) -> InvalidS
             reason=SWAP_BLOCKED,
         )
     for pod in o.pods:
-        if why := _why_stuck(pod, o.now):
-            message = f"Pod {pod.name} {why}, so it could keep {what} Terminating. Stop that Pod, and restore again"
+        if cause := _why_stuck(pod, o.now):
+            message = f"Pod {pod.name} {cause}, so it could keep {what} Terminating. Stop that Pod, and restore again"
             return InvalidSpec(message, reason=SWAP_BLOCKED)
     if checks.refusal:
         return InvalidSpec(
@@ -75,17 +75,18 @@ def obstacle(o: RestoreObserved, plan: ClaimedVolume, size_gib: int) -> InvalidS
             reason=SWAP_BLOCKED,
         )
     for owner, template in checks.templates.items():
-        if wrong := mismatches(template, plan, size_gib):
+        if problems := mismatches(template, plan, size_gib):
             return InvalidSpec(
                 f"the volumeClaimTemplate of StatefulSet {owner} does not match the new volume of {what}:"
-                f" {'; '.join(wrong)}. {_template_remedy(o, template, size_gib)}",
+                f" {'; '.join(problems)}. {_template_remedy(o, template, size_gib)}",
                 reason="ClaimIncompatible",
             )
     return None
 
 
 def missing_guard(o: RestoreObserved) -> InvalidSpec | None:
-    """Only before the commit. Afterwards a swap without the guard is safer than a put-back without it."""
+    """Return an error if no admission policy guards the PVC. Check this only before the commit: afterwards an unguarded
+    rollback is safer than an unguarded revert."""
     if known(o.checks).is_guarded:
         return None
     return InvalidSpec(

@@ -36,164 +36,168 @@ from cinderbank.runs.state import DelayState, Outcome, Phase, known
 from cinderbank.runs.steps import BackOff, Conclude, Effect, Step, Wait
 
 FAILURES = 6
-"""So many in a row take a minute or more. Fewer revert nothing, even after a long wait for the set."""
+"""This many consecutive failures take at least a minute. Fewer revert nothing, even after a long wait for the set."""
 
 
-def decide(o: RestoreObserved, swap: Swap, decision: Decision, cause: str = "") -> Advance:
-    cause = swap.cause or cause[:MOST_CAUSE_CHARACTERS]
-    return Advance(replace(swap, decision=decision, cause=cause))
+def decide(o: RestoreObserved, rollback: Swap, decision: Decision, cause: str = "") -> Advance:
+    cause = rollback.cause or cause[:MOST_CAUSE_CHARACTERS]
+    return Advance(replace(rollback, decision=decision, cause=cause))
 
 
 def turns_back(o: RestoreObserved) -> bool:
-    """True if `put_back_step` has the next step, for which the cloud need not answer."""
-    swap = known(o.memory.swap)
-    if swap.stage is SwapStage.RESERVED or swap.decision is Decision.CONFIRMED:
+    """Return True if a committed rollback is being reverted, or has cause to be. A revert does not need the cloud."""
+    rollback = known(o.memory.swap)
+    if rollback.stage is SwapStage.RESERVED or rollback.decision is Decision.CONFIRMED:
         return False
-    return swap.decision in PUTTING_BACK or bool(_cause(o))
+    return rollback.decision in PUTTING_BACK or bool(_cause(o))
 
 
 def _cause(o: RestoreObserved) -> str:
     if o.request.cancel:
         return "it was canceled"
-    leaving = (f"VolumeRestore {each.name} of its set cannot continue" for each in other_members(o) if each.gives_up)
-    return o.cloud_failure or next(leaving, "")
+    causes = (f"VolumeRestore {each.name} of its set cannot continue" for each in other_members(o) if each.gives_up)
+    return o.cloud_failure or next(causes, "")
 
 
-def put_back_step(o: RestoreObserved, swap: Swap) -> Step | None:
-    """The next step of a committed swap that does not simply go forward."""
-    if swap.decision is Decision.CONFIRMED:
+def put_back_step(o: RestoreObserved, rollback: Swap) -> Step | None:
+    """Return the next step to revert a committed rollback, or to confirm it if that is too late. None to continue."""
+    if rollback.decision is Decision.CONFIRMED:
         return None
-    if swap.decision is Decision.REVERTING:
-        return _revert(o, swap)
+    if rollback.decision is Decision.REVERTING:
+        return _revert(o, rollback)
     others = other_members(o)
-    if swap.decision is Decision.WITHDRAWN and any(each.decision is Decision.REVERTING for each in others):
-        return decide(o, swap, Decision.REVERTING)
-    if _is_too_late(o, swap):
-        return decide(o, swap, Decision.CONFIRMED)
-    if swap.decision is Decision.WITHDRAWN:
-        behind = [each for each in others if not each.outcome and each.decision is not Decision.WITHDRAWN]
-        return wait_for_members(o, swap, behind, Decision.WITHDRAWN) or decide(o, swap, Decision.REVERTING)
-    if swap.decision is Decision.WITHDRAWING:
-        return _withdraw(o, swap)
-    return decide(o, swap, Decision.WITHDRAWING, cause) if (cause := _cause(o)) else None
+    if rollback.decision is Decision.WITHDRAWN and any(each.decision is Decision.REVERTING for each in others):
+        return decide(o, rollback, Decision.REVERTING)
+    if _is_too_late(o, rollback):
+        return decide(o, rollback, Decision.CONFIRMED)
+    if rollback.decision is Decision.WITHDRAWN:
+        pending = [each for each in others if not each.outcome and each.decision is not Decision.WITHDRAWN]
+        return wait_for_members(o, rollback, pending, Decision.WITHDRAWN) or decide(o, rollback, Decision.REVERTING)
+    if rollback.decision is Decision.WITHDRAWING:
+        return _withdraw(o, rollback)
+    return decide(o, rollback, Decision.WITHDRAWING, cause) if (cause := _cause(o)) else None
 
 
-def unless_stuck(o: RestoreObserved, swap: Swap, step: Step) -> Step:
-    """The step forward, or the beginning of a put-back. A member that only waits for another leaves that to it."""
-    if swap.decision is Decision.CONFIRMED:
+def unless_stuck(o: RestoreObserved, rollback: Swap, step: Step) -> Step:
+    """Return `step`, or begin a revert if the rollback is stuck. Waiting for another member does not count as stuck."""
+    if rollback.decision is Decision.CONFIRMED:
         return step
     if isinstance(step, BackOff):
-        return decide(o, swap, Decision.WITHDRAWING, step.error.message)
+        return decide(o, rollback, Decision.WITHDRAWING, step.error.message)
     seconds = PATIENCE_SECONDS + max((each.grace_seconds for each in o.pods), default=0)
-    if (o.now - (swap.changed_at or swap.at)).total_seconds() < seconds:
+    if (o.now - (rollback.changed_at or rollback.at)).total_seconds() < seconds:
         return step
     delay = o.memory.delay
     if isinstance(step, Wait) and step.reason != "WaitingForSet":
-        why = step.message
+        cause = step.message
     elif isinstance(step, Effect) and o.memory.failures >= FAILURES and delay and delay.state is DelayState.FAILING:
-        why = delay.message
+        cause = delay.message
     else:
         return step
-    return decide(o, swap, Decision.WITHDRAWING, f"it made no progress for {seconds} s: {why}")
+    return decide(o, rollback, Decision.WITHDRAWING, f"it made no progress for {seconds} s: {cause}")
 
 
-def _is_too_late(o: RestoreObserved, swap: Swap) -> bool:
-    others, ours = other_members(o), known(o.request.claim).set
+def _is_too_late(o: RestoreObserved, rollback: Swap) -> bool:
+    others, own_set = other_members(o), known(o.request.claim).set
     if any(map(_is_confirmed, others)):
         return True
-    if swap.stage is SwapStage.STOPPED and ours is not None and len(others) + 1 < ours.size:
+    if rollback.stage is SwapStage.STOPPED and own_set is not None and len(others) + 1 < own_set.size:
         return True  # from this stage on, only a Confirmed member ends before the others have decided
-    if swap.decision is Decision.WITHDRAWN:
+    if rollback.decision is Decision.WITHDRAWN:
         return False
-    if swap.decision is Decision.WITHDRAWING and _has_no_way_back(o, swap):
+    if rollback.decision is Decision.WITHDRAWING and _has_no_way_back(o, rollback):
         return True
-    if swap.stage is SwapStage.COMMITTED or not is_taken(o):
+    if rollback.stage is SwapStage.COMMITTED or not is_taken(o):
         return False
     if o.claim is None:
         return has_new_volume(o)
     return bool(o.pods) or o.claim.restore_uid != o.identity.uid  # the PVC of another creator is never deleted
 
 
-def _has_no_way_back(o: RestoreObserved, swap: Swap) -> bool:
-    """Without the guard, another controller would create the PVC before the old volume is free, and get the new one."""
-    old = old_claim(o, swap)
-    if not swap.claim_uid or (old is not None and not old.deleting):
+def _has_no_way_back(o: RestoreObserved, rollback: Swap) -> bool:
+    """Return True if the old PVC is deleted, and its volume or the admission guard is missing. Without the guard,
+    another controller would create the PVC before the old volume is free, and get the new one."""
+    old = old_claim(o, rollback)
+    if not rollback.claim_uid or (old is not None and not old.deleting):
         return False
     is_unguarded = o.checks is not None and not (o.checks.is_guarded or o.checks.refusal)
     return is_unguarded or o.old_volume is None or o.old_volume.deleting
 
 
 def _is_confirmed(peer: Peer) -> bool:
-    """An earlier release completes a member without a decision."""
-    is_swapped = peer.outcome == Phase.COMPLETED and has_reached(peer, SwapStage.STOPPED)
-    return is_swapped or peer.decision is Decision.CONFIRMED
+    """Return True if the peer keeps its new volume. An earlier release completes a member without a decision."""
+    is_replaced = peer.outcome == Phase.COMPLETED and has_reached(peer, SwapStage.STOPPED)
+    return is_replaced or peer.decision is Decision.CONFIRMED
 
 
-def _withdraw(o: RestoreObserved, swap: Swap) -> Step:
-    claim, volume = o.claim, o.persistent_volume
-    if claim is None or claim.restore_uid != o.identity.uid:
-        return decide(o, swap, Decision.WITHDRAWN)
+def _withdraw(o: RestoreObserved, rollback: Swap) -> Step:
+    """Return the next step to delete the new PVC, if this restore has created one, while retaining its volume."""
+    pvc, volume = o.claim, o.persistent_volume
+    if pvc is None or pvc.restore_uid != o.identity.uid:
+        return decide(o, rollback, Decision.WITHDRAWN)
     if volume is not None and volume.restore_uid == o.identity.uid and not volume.kept_by:
         return KeepVolume(volume, o.identity.uid)  # otherwise the driver may delete it with the PVC
-    if not claim.deleting:
-        return CloseClaim(claim)
-    # Kubernetes keeps it while a scheduled Pod uses it, so its end proves that none does.
-    return Wait(stage_poll_seconds(o, swap), "BindingClaim", f'the new PVC "{claim.name}" is being deleted')
+    if not pvc.deleting:
+        return CloseClaim(pvc)
+    # Kubernetes keeps the PVC while a scheduled Pod uses it, so its disappearance proves that none does.
+    return Wait(stage_poll_seconds(o, rollback), "BindingClaim", f'the new PVC "{pvc.name}" is being deleted')
 
 
-def _revert(o: RestoreObserved, swap: Swap) -> Step:
-    step = _bind_old_volume(o, swap) if swap.old_volume else None
+def _revert(o: RestoreObserved, rollback: Swap) -> Step:
+    step = _bind_old_volume(o, rollback) if rollback.old_volume else None
     name = known(o.memory.claim).name
     if isinstance(step, BackOff) and is_abandoned(o):
         state = f'the PVC "{name}" could not get its old volume{kept_note(o)}'
-    elif step := step or return_claim(o, swap):
+    elif step := step or return_claim(o, rollback):
         return step
-    elif swap.old_volume:
-        state = f'the PVC "{name}" has its old volume {swap.old_volume}'
+    elif rollback.old_volume:
+        state = f'the PVC "{name}" has its old volume {rollback.old_volume}'
     else:
         state = f'the PVC "{name}" had no volume before'
-    behind = [each for each in other_members(o) if not each.outcome and each.decision is not Decision.REVERTING]
+    pending = [each for each in other_members(o) if not each.outcome and each.decision is not Decision.REVERTING]
     if is_taken(o):
         state += f"; the new volume was bound, so it stays as PersistentVolume {o.new_volume_name}"
     phase, reason = (Phase.CANCELED, "Canceled") if o.request.cancel else (Phase.FAILED, "SwapReverted")
-    outcome = Outcome(phase, reason, f"{state}. The rollback was reverted because {swap.cause}", o.now)
-    return wait_for_members(o, swap, behind, Decision.REVERTING) or Conclude(outcome)
+    outcome = Outcome(phase, reason, f"{state}. The rollback was reverted because {rollback.cause}", o.now)
+    return wait_for_members(o, rollback, pending, Decision.REVERTING) or Conclude(outcome)
 
 
-def _bind_old_volume(o: RestoreObserved, swap: Swap) -> Step | None:
-    """None once the PVC is bound to it."""
-    claim, volume, name = o.claim, o.old_volume, known(o.memory.claim).name
-    if (old := old_claim(o, swap)) and not old.deleting:
+def _bind_old_volume(o: RestoreObserved, state: Swap) -> Step | None:
+    """Return the next step to give the PVC its old volume again. None once they are bound."""
+    pvc, volume, name = o.claim, o.old_volume, known(o.memory.claim).name
+    if (old := old_claim(o, state)) and not old.deleting:
         return ReleaseClaim(old) if old.is_held else None
     if volume is None or volume.deleting:
-        return BackOff(Unavailable(f"the old PersistentVolume {swap.old_volume} was deleted", reason="SwapBroken"))
+        return BackOff(Unavailable(f"the old PersistentVolume {state.old_volume} was deleted", reason="SwapBroken"))
     if old:
-        return remove_claim(o, swap, old)
-    if claim is not None and claim.phase == "Bound" and is_bound(claim, volume):
+        return remove_claim(o, state, old)
+    if pvc is not None and pvc.phase == "Bound" and is_bound(pvc, volume):
         return None
-    if claim is not None and claim.volume_name not in ("", volume.name):
+    if pvc is not None and pvc.volume_name not in ("", volume.name):
         message = (
-            f'the PVC "{name}" was created by someone else, and has the volume "{claim.volume_name}", which may be empty.'
+            f'the PVC "{name}" was created by someone else, and has the volume "{pvc.volume_name}", which may be empty.'
             " Delete that PVC and its Pods, and the operator creates it on its old volume"
         )
         return BackOff(Unavailable(message, reason="ClaimHasOtherVolume"))
     if volume.claim_uid and volume.phase == "Released":
         return ReopenVolume(volume)
-    if claim is None and not volume.claim_uid:
-        return RecreateClaim(_claim_on(volume, o, swap))
+    if pvc is None and not volume.claim_uid:
+        return RecreateClaim(_claim_on(volume, o, state))
     return Wait(
-        stage_poll_seconds(o, swap), "BindingClaim", f'waiting for Kubernetes to bind the PVC "{name}" to {volume.name}'
+        stage_poll_seconds(o, state),
+        "BindingClaim",
+        f'waiting for Kubernetes to bind the PVC "{name}" to {volume.name}',
     )
 
 
-def _claim_on(volume: PersistentVolumeFacts, o: RestoreObserved, swap: Swap) -> NewClaim:
-    """Without the class and modes that spec may have asked for the new volume."""
+def _claim_on(volume: PersistentVolumeFacts, o: RestoreObserved, rollback: Swap) -> NewClaim:
+    """Return the PVC to recreate, with the old volume's class and modes instead of those requested for the new one."""
     plan = known(o.memory.claim)
-    claim = replace(
+    pvc = replace(
         plan,
         persistent_volume=volume.name,
         storage_class=volume.storage_class,
         access_modes=tuple(each for each in plan.access_modes if each in volume.access_modes) or volume.access_modes,
         volume_mode=volume.volume_mode,
     )
-    return NewClaim(claim, volume.size_gib, o.identity.uid, swap.claim_fields)
+    return NewClaim(pvc, volume.size_gib, o.identity.uid, rollback.claim_fields)

@@ -1,4 +1,4 @@
-"""The steps with which a restore keeps the old volume of a claim, and swaps its own in."""
+"""The steps with which a rollback retains the old volume of a PVC and replaces it with the new one."""
 
 from __future__ import annotations
 
@@ -24,19 +24,19 @@ from cinderbank.runs.steps import Effect, Step, TickContext
 
 @dataclass(frozen=True, slots=True)
 class Advance(Step):
-    """Remember the stage, which the other members of the set then see, and the claim to create."""
+    """Record the rollback's stage, which the other members of the set then see, and the PVC to create."""
 
     swap: Swap
     claim: ClaimedVolume | None = None
 
     def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
         # The back-off of an earlier stage must not keep an application down.
-        swap = replace(self.swap, changed_at=o.now)
-        return replace(memory, swap=swap, claim=self.claim or memory.claim, failures=0, next_try_at=None)
+        rollback = replace(self.swap, changed_at=o.now)
+        return replace(memory, swap=rollback, claim=self.claim or memory.claim, failures=0, next_try_at=None)
 
 
 class Change(Effect):
-    """Changes what it has observed, so it needs no intent. No refusal ends the restore: half a swap must go on."""
+    """A change to an observed object, so it needs no intent. Every refusal is retried: a begun rollback must go on."""
 
     __slots__ = ()
 
@@ -124,7 +124,7 @@ class DisownClaim(Change):
 
 @dataclass(frozen=True, slots=True)
 class CloseClaim(Change):
-    """Deletes the claim, unless it has changed since it was checked. It stays while it is held, but no new Pod can use it."""
+    """Delete the PVC, unless it changed since it was checked. Our finalizer keeps it, but no new Pod can use it."""
 
     claim: ClaimFacts
 
@@ -146,13 +146,13 @@ class RecreateClaim(Change):
     wanted: NewClaim
 
     def change(self, claims: Claims) -> None:
-        with suppress(Conflict):  # the next tick looks at the claim that exists
+        with suppress(Conflict):  # the next reconciliation checks the existing PVC
             claims.create_claim(self.wanted)
 
 
 @dataclass(frozen=True, slots=True)
 class WakeStatefulSet(Effect):
-    """A refusal only delays the Pods, so the swap goes on."""
+    """Prompt the StatefulSet to recreate its Pods. A refusal only delays them, so the rollback continues."""
 
     swap: Swap
 

@@ -1,4 +1,4 @@
-"""The two restores that read no backup: an undo, and the empty volume of a claim that has none."""
+"""The two restores that read no backup: an undo, and the empty volume of a PVC that has none."""
 
 from __future__ import annotations
 
@@ -24,8 +24,6 @@ from cinderbank.runs.steps import BackOff, Conclude, Step, TickContext, Wait
 
 @dataclass(frozen=True, slots=True)
 class ChooseEmpty(Step):
-    """Remember that the bank has no backup of the claim."""
-
     def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
         context.records.event("NoBackupOfClaim", "the bank has no backup of the PVC, so it gets an empty volume")
         return replace(memory, is_empty=True)
@@ -33,15 +31,15 @@ class ChooseEmpty(Step):
 
 @dataclass(frozen=True, slots=True)
 class PlanClaim(Step):
-    """Remember the claim, and for an empty volume its type, zone and size."""
+    """Record the PVC, and for an empty volume its type, zone and size."""
 
     claim: ClaimedVolume
     placement: Placement | None = None
     size_gib: int | None = None
 
     def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
-        for warned in (*(self.placement.warnings if self.placement else ()), *swap_warnings(o)):
-            context.records.event(warned.reason, warned.message, warning=True)
+        for warning in (*(self.placement.warnings if self.placement else ()), *swap_warnings(o)):
+            context.records.event(warning.reason, warning.message, warning=True)
         return replace(memory, claim=self.claim, placement=self.placement, target_gib=self.size_gib, started_at=o.now)
 
 
@@ -50,97 +48,91 @@ def _dry_run(o: RestoreObserved, what: str) -> Conclude:
     return Conclude(Outcome(Phase.COMPLETED, "DryRun", message, o.now))
 
 
-# An undo.
-
-
 def with_kept(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
-    """Adds the Cinder volume of the kept PersistentVolume, if that is of this claim."""
-    kept, asked = seen.persistent_volume, known(seen.request.claim)
-    if kept is None or kept.driver != CSI_DRIVER or not kept.names_claim(seen.identity.namespace, asked.name):
+    """Add the Cinder volume of the retained PersistentVolume, if that belongs to this PVC."""
+    pv, target = seen.persistent_volume, known(seen.request.claim)
+    if pv is None or pv.driver != CSI_DRIVER or not pv.names_claim(seen.identity.namespace, target.name):
         return seen
-    return replace(seen, kept_volume=context.cinder.find_volume(VolumeId(kept.volume_handle)))
+    return replace(seen, kept_volume=context.cinder.find_volume(VolumeId(pv.volume_handle)))
 
 
 def observe_undo(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
-    """For an undo that has not reached its first stage."""
+    """Observe what an undo needs before it reaches the stage Reserved."""
     context.claims.check_allowed()
     if isinstance(context, SwapContext):
         seen = replace(seen, undone=context.find_undone(known(seen.request.undoes).name))
     seen = with_kept(with_claim(with_pods(seen, context), context), context)
     context.claims.check_replacing(seen.claim, seen.old_volume)
-    kept = seen.persistent_volume
-    if kept is None or seen.kept_volume is None or seen.memory.claim is not None:
+    pv = seen.persistent_volume
+    if pv is None or seen.kept_volume is None or seen.memory.claim is not None:
         return seen
-    return with_checks(seen, context, _claim_of(kept), kept.size_gib)
+    return with_checks(seen, context, _claim_of(pv), pv.size_gib)
 
 
-def _claim_of(kept: PersistentVolumeFacts) -> ClaimedVolume:
-    return ClaimedVolume(kept.claim_name, kept.name, kept.storage_class, kept.access_modes, kept.volume_mode)
+def _claim_of(pv: PersistentVolumeFacts) -> ClaimedVolume:
+    return ClaimedVolume(pv.claim_name, pv.name, pv.storage_class, pv.access_modes, pv.volume_mode)
 
 
 def unseen_undo(o: RestoreObserved) -> Step | None:
-    """A rule. An undo has no intents, so a tick without a cloud would take it for one that has never begun."""
+    """Back off if a begun undo cannot open its cloud. It has no intents, so it would appear never to have begun."""
     if o.is_offline and o.request.undoes is not None and o.memory.claim is not None:
         return BackOff(Unavailable("the progress of the restore is not known"))
     return None
 
 
 def undo(o: RestoreObserved) -> Step | None:
-    """A rule."""
+    """Return the next step to reserve the volume that an earlier rollback retained. None unless this is an undo."""
     if o.request.undoes is None:
         return None
-    asked, kept = known(o.request.claim), o.persistent_volume
+    target, pv = known(o.request.claim), o.persistent_volume
     what = f"VolumeRestore {o.request.undoes.name} of spec.source.undoRef"
     if o.request.mode is not ClaimMode.REPLACE:
         raise InvalidSpec("spec.source.undoRef needs spec.target.persistentVolumeClaim with the mode Replace")
     if o.undone is None or not o.undone.old_volume:
         raise SourceGone(f"{what} does not exist, has not finished, or has retained no volume", reason="NothingToUndo")
-    # Only the operator writes that annotation, so a namespace reaches no volume that its own restore has not kept.
-    if kept is None or kept.kept_by != o.undone.uid or not kept.names_claim(o.identity.namespace, asked.name):
+    # Only the operator writes the annotation behind `kept_by`, so a namespace gets only volumes that it has retained.
+    if pv is None or pv.kept_by != o.undone.uid or not pv.names_claim(o.identity.namespace, target.name):
         raise SourceGone(
-            f'{what} retains no volume of the PVC "{asked.name}": the rollback was already undone, or the volume was'
+            f'{what} retains no volume of the PVC "{target.name}": the rollback was already undone, or the volume was'
             " deleted",
             reason="NothingToUndo",
         )
-    if kept.deleting or o.kept_volume is None or o.kept_volume.status in USELESS_VOLUME:
+    if pv.deleting or o.kept_volume is None or o.kept_volume.status in USELESS_VOLUME:
         raise SourceGone(
-            f"PersistentVolume {kept.name} is being deleted, or the project of spec.cloudCredentialsRef does not have"
-            f" its volume {kept.volume_handle}. Restore a backup instead",
+            f"PersistentVolume {pv.name} is being deleted, or the project of spec.cloudCredentialsRef does not have"
+            f" its volume {pv.volume_handle}. Restore a backup instead",
             reason="NothingToUndo",
         )
     if step := refuse_taken(o):
         return step
     refuse_changed(o)
-    if o.claim is not None and o.claim.volume_name == kept.name:
-        raise SourceGone(f'the PVC "{asked.name}" already has the volume {kept.name}', reason="NothingToUndo")
-    if o.claim is not None and size_gib(o.claim.requested_bytes) > kept.size_gib:
+    if o.claim is not None and o.claim.volume_name == pv.name:
+        raise SourceGone(f'the PVC "{target.name}" already has the volume {pv.name}', reason="NothingToUndo")
+    if o.claim is not None and size_gib(o.claim.requested_bytes) > pv.size_gib:
         raise InvalidSpec(
-            f'the PVC "{asked.name}" has grown beyond the {kept.size_gib} GiB of PersistentVolume {kept.name}, and'
+            f'the PVC "{target.name}" has grown beyond the {pv.size_gib} GiB of PersistentVolume {pv.name}, and'
             " would not be bound to it. Back that volume up, and restore it with `cinderbank rollback`",
             reason="ClaimIncompatible",
         )
-    refuse_blocked(o, _claim_of(kept), kept.size_gib)
+    refuse_blocked(o, _claim_of(pv), pv.size_gib)
     if o.request.dry_run:
-        return _dry_run(o, f"the PVC would get its volume {kept.volume_handle} ({kept.name}) back")
+        return _dry_run(o, f"the PVC would get its volume {pv.volume_handle} ({pv.name}) back")
     if o.memory.claim is not None:
         return guarded(o) or reserve_stage(o, None)
-    return guarded(o) or PlanClaim(with_metadata_of(o.claim, _claim_of(kept)))
-
-
-# An empty volume.
+    return guarded(o) or PlanClaim(with_metadata_of(o.claim, _claim_of(pv)))
 
 
 def with_doubt(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
-    """If no backup matches and an empty volume is allowed: adds why the bank may have one all the same."""
-    request, none = seen.request, seen.selected
-    if request.empty_in_bank is None or not isinstance(none, NoneChosen) or none.reason != "NoBackupFits":
+    """If no backup matches and an empty volume is allowed, add why the bank may nevertheless have one (`doubt`)."""
+    request, selected = seen.request, seen.selected
+    if request.empty_in_bank is None or not isinstance(selected, NoneChosen) or selected.reason != "NoBackupFits":
         return seen
-    claim = seen.identity.namespace, known(request.claim).name
-    return replace(seen, doubt=context.bank.doubt_about(claim, request.empty_in_bank))
+    pvc = seen.identity.namespace, known(request.claim).name
+    return replace(seen, doubt=context.bank.doubt_about(pvc, request.empty_in_bank))
 
 
 def if_none(o: RestoreObserved, none: NoneChosen) -> Step:
-    """What follows when no backup matches. Raises SourceGone unless the claim may get an empty volume."""
+    """Choose an empty volume if that is allowed and the bank provably has no backup. Otherwise raise SourceGone."""
     if o.doubt is None:
         raise SourceGone(none.message, reason=none.reason)
     if o.doubt:
@@ -151,7 +143,7 @@ def if_none(o: RestoreObserved, none: NoneChosen) -> Step:
 
 
 def observe_empty(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
-    """For an empty volume that is not reserved yet."""
+    """Observe what a restore needs to create an empty volume, until that is reserved."""
     if seen.memory.claim is not None:
         return with_claim_to_bind(replace(seen, volumes=context.cinder.volumes_tagged(*seen.tag)), context)
     seen = with_claim(seen, context)
@@ -160,7 +152,7 @@ def observe_empty(seen: RestoreObserved, context: TickContext) -> RestoreObserve
 
 
 def empty(o: RestoreObserved) -> Step | None:
-    """A rule."""
+    """Return the next step to plan, create and reserve an empty volume. None unless the PVC is to get one."""
     if not o.memory.is_empty:
         return None
     if o.memory.claim is None:
@@ -189,23 +181,23 @@ def _plan_empty(o: RestoreObserved) -> Step:
     gib = max(o.request.size_gib or 1, size_gib(o.claim.requested_bytes))
     if waiting := refuse_taken(o):
         return waiting
-    claim = planned_claim(o, gib)
-    assert claim is not None  # the mode is Reserve
-    if isinstance(claim, BackOff):
-        return claim
+    pvc = planned_claim(o, gib)
+    assert pvc is not None  # the mode is Reserve
+    if isinstance(pvc, BackOff):
+        return pvc
     if o.request.dry_run:
         return _dry_run(o, f"the bank has no backup of the PVC, which would get an empty volume of {gib} GiB")
-    if not claim.fs_type and o.around.storage_class and claim.volume_mode is VolumeMode.FILESYSTEM:
-        claim = replace(claim, fs_type=o.around.storage_class.fs_type)
+    if not pvc.fs_type and o.around.storage_class and pvc.volume_mode is VolumeMode.FILESYSTEM:
+        pvc = replace(pvc, fs_type=o.around.storage_class.fs_type)
     placement = place(o.request.wanted, VolumeFacts(VolumeId(""), "", "", gib), known(o.offered))
-    return guarded(o) or PlanClaim(claim, for_claim(o, placement, claim), gib)
+    return guarded(o) or PlanClaim(pvc, for_claim(o, placement, pvc), gib)
 
 
 def _create(o: RestoreObserved) -> CreateVolume:
-    placement, claim = known(o.memory.placement), known(o.memory.claim)
+    placement, pvc = known(o.memory.placement), known(o.memory.claim)
     return CreateVolume(
         image_id=None,
-        name=o.request.volume_name or claim.persistent_volume,
+        name=o.request.volume_name or pvc.persistent_volume,
         description=o.request.description or "",
         size_gib=known(o.memory.target_gib),
         volume_type=placement.volume_type,

@@ -30,7 +30,7 @@ def observe(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
 
 
 def observe_for_job(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
-    """Adds the keys if a job has yet to start. The job that compares gets those that can only read."""
+    """Add the Ceph keys if a job has yet to start. The job that compares gets read-only keys."""
     volume = first_usable(seen.volumes, USELESS_VOLUME)
     is_written = volume is not None and intents.is_for(seen.memory, intents.WRITTEN, volume.id)
     if not isinstance(seen.transfer, JobAbsent) or (is_written and not seen.request.drill):

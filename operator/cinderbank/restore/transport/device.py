@@ -2,7 +2,7 @@
 
     empty volume, marked as unfinished ─► attach ─► write, flush ─► detach ─► (back into its project) ─► name it
 
-A drill attaches its volume a second time and compares it, so that no cache of the first attachment answers.
+A drill attaches its volume a second time and compares it, so that it reads no cache of the first attachment.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ NAME = Transport.DEVICE
 
 @dataclass(frozen=True, slots=True)
 class Detached(Step):
-    """Remember that the written volume was detached."""
+    """Record that the written volume was detached."""
 
     def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
         return intents.done(memory, intents.WRITTEN)
@@ -60,7 +60,7 @@ def prepare(o: RestoreObserved) -> Step:
 
 
 def open_volume(o: RestoreObserved, volume: VolumeFacts, wanted: CreateVolume) -> Step | None:
-    """The next step for a volume that exists. None once it is finished."""
+    """Return the next step to write, detach, and compare or name the existing volume. None once it is finished."""
     if not intents.is_for(o.memory, intents.WRITTEN, volume.id):
         return _job(o, volume, intents.TRANSFER)
     if not intents.is_done(o.memory, intents.WRITTEN):
@@ -76,8 +76,8 @@ def clean_up(o: RestoreObserved) -> Step | None:
     return clean_device(o, unfinished(o))
 
 
-def _job(o: RestoreObserved, volume: VolumeFacts, step: str) -> Step:
+def _job(o: RestoreObserved, volume: VolumeFacts, intent: str) -> Step:
     is_needed = bool(o.memory.required_encryption) or o.memory.content_format in REFUSED_AS_RAW
     return job_step(
-        o, volume, step, device_of, lambda o: not_attached(o, step, is_needed=is_needed) or transfer_step(o)
+        o, volume, intent, device_of, lambda o: not_attached(o, intent, is_needed=is_needed) or transfer_step(o)
     )

@@ -26,7 +26,7 @@ from cinderbank.runs.steps import CancelTransfer, Effect, Step, TickContext
 
 @dataclass(frozen=True, slots=True)
 class ProveVolume(Step):
-    """Remember that this volume contains the backup's data, except for the ranges in `lost`."""
+    """Record that this volume contains the backup's data, except for the ranges in `lost`."""
 
     volume_id: VolumeId
     lost: LostRanges | None
@@ -40,12 +40,12 @@ class ProveVolume(Step):
 
 @dataclass(frozen=True, slots=True)
 class FinishVolume(Effect):
-    """Give the volume its name and its metadata, without UNFINISHED."""
+    """Give the volume its final name and metadata, and remove the tag `UNFINISHED`."""
 
     volume_id: VolumeId
     wanted: CreateVolume
     own: Mapping[str, str] = field(default_factory=dict)
-    """The metadata that it has, and keeps."""
+    """The volume's existing metadata, which is preserved."""
 
     def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
         name, metadata = self.wanted.name, self.wanted.metadata
@@ -61,7 +61,7 @@ class FinishVolume(Effect):
 
 
 def finish_volume(volume: VolumeFacts, wanted: CreateVolume) -> FinishVolume:
-    """What the volume has got since it was created stays: a storage driver may find its LUN by that."""
+    """Return the step that names the volume. Its existing metadata stays: a storage driver may find its LUN by it."""
     own = {key: value for key, value in volume.metadata.items() if key != UNFINISHED and key not in CINDERS_OWN}
     return FinishVolume(volume.id, wanted, own)
 
@@ -69,18 +69,18 @@ def finish_volume(volume: VolumeFacts, wanted: CreateVolume) -> FinishVolume:
 def job_step(
     o: RestoreObserved,
     volume: VolumeFacts,
-    step: str,
+    intent: str,
     target_of: Callable[[RestoreObserved, VolumeFacts], Device | RbdVolume | Step],
     check_job: Callable[[RestoreObserved], Step | None],
 ) -> Step:
-    """Start the Job that writes (TRANSFER) or compares (COMPARE) the volume, wait for it, and take its result."""
-    job, compares = o.transfer, step == intents.COMPARE
+    """Return the next step to start, await or evaluate the job that writes or compares the volume."""
+    job, compares = o.transfer, intent == intents.COMPARE
     if isinstance(job, JobAbsent):
         target = target_of(o, volume)
         if isinstance(target, Step):
             return target
         return StartComparison(target) if compares else StartTransfer(target, o.request.salvage)
-    if not intents.is_for(o.memory, step, volume.id):
+    if not intents.is_for(o.memory, intent, volume.id):
         return CancelTransfer()  # it works on another volume
     if not isinstance(job, TransferSucceeded):
         return check_job(o) or CancelTransfer()

@@ -62,10 +62,10 @@ from cinderbank.runs.transport.glance import (
 NAME = Transport.GLANCE
 
 NO_QCOW2 = frozenset({"ImageContentRefused", "SizeNotInSectors", "TooManyChunks"})
-"""Reasons of a transfer: Glance answered 415, or the backup cannot be converted to qcow2."""
+"""Reasons of a failed transfer: Glance responded with 415, or the backup cannot be converted to qcow2."""
 RECEIVING = frozenset({"saving", "uploading", "importing"})
 MOST_ROUNDED_BYTES = 8 * GIB
-"""Dell PowerFlex rounds to this, and does not tell Cinder if the volume is created from an image."""
+"""Dell PowerFlex rounds sizes up to this, and does not report it to Cinder for a volume created from an image."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -99,11 +99,8 @@ def open_volume(o: RestoreObserved, volume: VolumeFacts, wanted: CreateVolume) -
 
 
 def clean_up(o: RestoreObserved) -> Step | None:
-    """The uploaded image is deleted later, by `delete_uploaded_images`: the volume may be a clone of it."""
+    """Delete a drill's images. `delete_uploaded_images` deletes the uploaded one later: the volume may be its clone."""
     return delete_images(o, o.drill_images)
-
-
-# The image that the job uploads.
 
 
 def _transfer_stage(o: RestoreObserved) -> Step:
@@ -132,10 +129,10 @@ def _transfer_stage(o: RestoreObserved) -> Step:
 
 
 def _content_refused(o: RestoreObserved, failed: JobFailed) -> Step:
-    """The backup cannot be converted to qcow2, or Glance refuses its content: use a raw image next, or fail."""
-    what = "Glance refuses the qcow2 image, or this backup cannot be converted to one"
+    """Switch to a raw image, or fail, after qcow2 conversion was impossible or Glance refused the content."""
+    message = "Glance refuses the qcow2 image, or this backup cannot be converted to one"
     error = ResourceFailed(failed.message, reason=failed.reason)
-    return raw_or_raise(error, o.request.transport, o.memory.transport, IMAGE_FORMAT_REFUSED, what)
+    return raw_or_raise(error, o.request.transport, o.memory.transport, IMAGE_FORMAT_REFUSED, message)
 
 
 def _image_stage(o: RestoreObserved, image: ImageFacts | None) -> Step:
@@ -159,14 +156,14 @@ def _image_stage(o: RestoreObserved, image: ImageFacts | None) -> Step:
 
 def _active(o: RestoreObserved, image: ImageFacts) -> Step:
     memory = o.memory
-    found = image.size_bytes
-    if image.disk_format != "raw" and found:
+    size_bytes = image.size_bytes
+    if image.disk_format != "raw" and size_bytes:
         # The transfer checks the size of the image itself. The size of the disk in it is known if Glance determined it.
-        found = image.virtual_size_bytes or memory.size_bytes
-    if found != memory.size_bytes:
-        # This happened with a request body that could not be sent twice: the image was active with 0 bytes.
+        size_bytes = image.virtual_size_bytes or memory.size_bytes
+    if size_bytes != memory.size_bytes:
+        # For example, an image becomes active with 0 bytes if a request is retried without its body.
         error = ResourceFailed(
-            f"image {image.id} is active with {found} of {memory.size_bytes} bytes", reason="ImageSizeMismatch"
+            f"image {image.id} is active with {size_bytes} of {memory.size_bytes} bytes", reason="ImageSizeMismatch"
         )
         return _remake_image(o, image, error)
     if memory.image_proven == image.id:
@@ -203,8 +200,8 @@ def failed_conversion(o: RestoreObserved, volume: VolumeFacts) -> FallBack | Non
     """Use a raw image next if Cinder reports that it could not create the volume from a qcow2 image."""
     if not has_message_about(o, volume.id, COPY_FROM_IMAGE):
         return None
-    what = "Cinder could not create the volume from a qcow2 image"
-    choice = fallback(o.request.transport, o.memory.transport, "ConversionFailed", what)
+    message = "Cinder could not create the volume from a qcow2 image"
+    choice = fallback(o.request.transport, o.memory.transport, "ConversionFailed", message)
     return None if choice is None else FallBack(choice)
 
 
@@ -214,8 +211,7 @@ def delete_uploaded_images(o: RestoreObserved) -> Step | None:
 
 
 def with_refusal_message(o: RestoreObserved, step: DeleteImage) -> DeleteImage:
-    """The step, with a message in case Glance refuses it. Cinder clones only raw images, and never into an encrypted
-    volume."""
+    """Add the message for an image that has a clone. Cinder clones only raw images, into unencrypted volumes."""
     memory, image_id = o.memory, step.resource_id
     if memory.transport is not Transport.RAW or is_encrypted(o):
         return step
@@ -228,11 +224,8 @@ def with_refusal_message(o: RestoreObserved, step: DeleteImage) -> DeleteImage:
     return replace(step, in_use=message)
 
 
-# The image through which a drill reads its volume back.
-
-
 def drill_stage(o: RestoreObserved) -> Step | None:
-    """None while there is no image to compare, because the volume is needed first."""
+    """Return the next step to compare a drill's image with the backup. None while there is no such image."""
     if not o.request.drill:
         return None
     upload = _upload(o.memory)
@@ -253,7 +246,6 @@ def drill_stage(o: RestoreObserved) -> Step | None:
 
 
 def read_back(o: RestoreObserved, volume: VolumeFacts) -> Step:
-    """The next step if the scratch volume exists, but no image of it."""
     if volume.encrypted:
         raise not_read_back(volume)
     if not isinstance(o.transfer, JobAbsent):
@@ -266,8 +258,8 @@ def _upload(memory: RestoreMemory) -> Upload:
 
 
 def _disk_bytes(memory: RestoreMemory, image: ImageFacts) -> int:
-    """Size of the scratch volume's disk, which an array may have rounded up. If the content is not a disk image, nothing
-    else can explain a larger one."""
-    asked, found = scratch_bytes(memory), disk_in(image) or 0
-    most_extra_bytes = MOST_EXTRA_BYTES if memory.content_format else MOST_ROUNDED_BYTES
-    return found if is_disk_of(asked, found, most_extra_bytes) else asked
+    """Return the size of the scratch volume's disk, which a storage array may have rounded up. More excess is accepted
+    if the content is not a disk image, because only rounding can explain it then."""
+    expected, actual = scratch_bytes(memory), disk_in(image) or 0
+    max_extra_bytes = MOST_EXTRA_BYTES if memory.content_format else MOST_ROUNDED_BYTES
+    return actual if is_disk_of(expected, actual, max_extra_bytes) else expected

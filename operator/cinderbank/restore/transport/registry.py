@@ -15,15 +15,15 @@ from cinderbank.runs.transport.interface import RunTransport
 
 class RestoreTransport(RunTransport[RestoreObserved], Protocol):
     def choose(self, o: RestoreObserved, found: BackupDescription, gib: int) -> TransportChoice | None:
-        """None leaves the restore to the next transport. Raises if this one is required and cannot be used."""
+        """Return this transport's choice, or None to try the next one. Raise if it is required and cannot be used."""
 
     def open_volume(self, o: RestoreObserved, volume: VolumeFacts, wanted: CreateVolume) -> Step | None:
-        """Lets a job write or compare the new volume. None once it has its data and its name; never for a drill."""
+        """Return the next step to write or compare the volume. None once it is finished, but never for a drill."""
 
 
 TRANSPORTS: tuple[RestoreTransport, ...] = (ceph, device, glance)
 
 
 def choose_transport(o: RestoreObserved, found: BackupDescription, gib: int) -> TransportChoice:
-    """The transport for restoring the backup `found` into a volume of `gib` GiB."""
+    """Return the first transport that can restore the backup `found` into a volume of `gib` GiB."""
     return next(choice for each in TRANSPORTS if (choice := each.choose(o, found, gib)))

@@ -1,6 +1,6 @@
-"""Records what created a PVC, and concludes from a backup how that creator finds its data again. Pure functions.
+"""Records what created a PVC, and infers from a backup how that creator finds its data again. Pure functions.
 
-A backup stores only facts, so that a later release can conclude better. docs/databases.md has the rules as a table.
+A backup stores only facts, so that a later release can infer more. docs/databases.md has the rules as a table.
 The names in this file are those of Kubernetes and of deployment tools. Every other program counts as a controller.
 """
 
@@ -42,7 +42,7 @@ class CreatorKind(StrEnum):
     POD = "Pod"
     """A generic ephemeral volume. A Pod does not start on a PVC of that name that it does not own."""
     CONTROLLER = "Controller"
-    """It may take another name or initialize the volume, unless it finds the PVC with its labels."""
+    """A controller may choose another name or initialize the volume, unless it finds the PVC with its labels."""
     UNKNOWN = "Unknown"
     """The backup does not even have the labels."""
 
@@ -55,7 +55,7 @@ class Creator:
 
 
 def creator_tags(metadata: Mapping[str, Any]) -> dict[str, str]:
-    """The record for a PVC with this ObjectMeta."""
+    """Return the backup tags that record the owner and the field manager of a PVC with this ObjectMeta."""
     owners = {_owner(each): bool(each.get("controller")) for each in metadata.get("ownerReferences") or ()}
     owner = min(owners, key=lambda it: (not owners[it], it.startswith((_POD, _STATEFUL_SET)), it), default=NO_OWNER)
     managers = (each.get("manager", "") for each in metadata.get("managedFields") or () if _has_created(each))
@@ -69,7 +69,8 @@ def _owner(reference: Mapping[str, Any]) -> str:
 
 
 def _has_created(entry: Mapping[str, Any]) -> bool:
-    """A restore only stands in for the creator, and `before-first-apply` is the API server's name for an unknown one."""
+    """Return True if this managedFields entry identifies the PVC's creator. A restore only stands in for the creator,
+    and `before-first-apply` is the API server's name for an unknown manager."""
     fields = entry.get("fieldsV1") or {}
     is_restore = f"f:{RESTORE_UID}" in fields.get("f:metadata", {}).get("f:labels", ())
     is_named = entry.get("manager") != "before-first-apply"
@@ -81,13 +82,13 @@ def _printable(text: str) -> str:
 
 
 def owner_in(tags: Mapping[str, str]) -> str:
-    """Empty if the PVC had no owner, or if none is recorded."""
+    """Return the PVC's owner from a backup's tags, or an empty string if it had none or none is recorded."""
     owner = tags.get(OWNER_TAG, NO_OWNER)
     return "" if owner == NO_OWNER else _printable(owner)
 
 
 def creator_of(tags: Mapping[str, str], metadata: ClaimMetadata | None) -> Creator:
-    """The strongest evidence decides. Labels come last, because controllers copy those of their custom resources."""
+    """Infer what created a PVC. Labels count least, because controllers copy them from their custom resources."""
     if metadata is None or (metadata.left_out and not metadata.labels and OWNER_TAG not in tags):
         return Creator(CreatorKind.UNKNOWN, "the backup has neither its owner nor its labels", guessed=True)
     owner, manager = owner_in(tags), _printable(tags.get(MANAGER_TAG, ""))

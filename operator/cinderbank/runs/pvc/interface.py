@@ -1,7 +1,7 @@
-"""PersistentVolumeClaims: which Cinder volume a claim is bound to, and what a restore creates for one.
+"""PersistentVolumeClaims: which Cinder volume a PVC is bound to, and what a restore creates for one.
 
-A claim and its PersistentVolume name each other: the claim by spec.volumeName, the volume by spec.claimRef with the
-claim's uid. Anyone who may create claims can write any volumeName into one, but only Kubernetes and administrators
+A PVC and its PersistentVolume name each other: the PVC by spec.volumeName, the volume by spec.claimRef with the
+PVC's uid. Anyone who may create PVCs can write any volumeName into one, but only Kubernetes and administrators
 write a claimRef. So nothing of a volume is used or shown unless both agree.
 """
 
@@ -33,13 +33,13 @@ UNKNOWN_FILE_SYSTEM = "unknown"
 """Recorded if the PersistentVolume could not be read. An empty file system is the driver's default."""
 
 SWAP_FINALIZER = "cinderbank.io/swap"
-"""On a claim whose volume is replaced, until no Pod uses any old claim of its set."""
+"""On a PVC whose volume is replaced, until no Pod uses any old PVC of its set."""
 SWAP_GUARD = "cinderbank-swap-guard"
 """The ValidatingAdmissionPolicy that lets only the operator create a PVC while its volume is replaced."""
 REPLACE_FORBIDDEN = "ReplaceForbidden"
 
 MOST_FIELDS_CHARACTERS = 8192
-"""Of `ClaimFacts.fields`."""
+"""The size limit of `PvcFacts.fields`."""
 
 _UUID = re.compile("[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 _OBJECT_NAME = re.compile(r"[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?")
@@ -51,12 +51,12 @@ class VolumeMode(StrEnum):
 
 
 class ReclaimPolicy(StrEnum):
-    """What happens to the Cinder volume when its claim is deleted."""
+    """What happens to the Cinder volume when its PVC is deleted."""
 
     DELETE = "Delete"
     RETAIN = "Retain"
     INHERIT = "Inherit"
-    """Only in a request: as the replaced volume or the StorageClass has it."""
+    """Only in a request: use the policy of the replaced volume or of the StorageClass."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,15 +68,15 @@ class ClaimFacts:
     uid: str
     phase: str = "Pending"
     volume_name: str = ""
-    """spec.volumeName: the PersistentVolume that the claim is bound to, or requests."""
+    """spec.volumeName: the PersistentVolume that the PVC is bound to, or requests."""
     storage_class: str = ""
     access_modes: tuple[str, ...] = ()
     volume_mode: VolumeMode = VolumeMode.FILESYSTEM
     requested_bytes: int = 0
     restore_uid: str = ""
-    """Uid of the VolumeRestore that created the claim, from its label. Empty if none did."""
+    """Uid of the VolumeRestore that created the PVC, from its label. Empty if none did."""
     wants_other_data: bool = False
-    """True if the claim has a selector or a data source."""
+    """True if the PVC has a selector or a data source."""
     deleting: bool = False
     labels: Mapping[str, str] = field(default_factory=dict)
     annotations: Mapping[str, str] = field(default_factory=dict)
@@ -87,7 +87,7 @@ class ClaimFacts:
     is_ephemeral: bool = False
     """True if a Pod owns it."""
     fields: str = ""
-    """What else a claim that takes its place needs, as JSON: owners, size, selector and data source."""
+    """The other fields that a replacement of this PVC needs, as JSON: owners, size, selector and data source."""
     names_volume: bool = False
     """True if its creator has set spec.volumeName, and not Kubernetes."""
     is_managed_by_restore: bool = False
@@ -103,7 +103,7 @@ class ClaimFacts:
 
 @dataclass(frozen=True, slots=True)
 class PodFacts:
-    """A Pod on a node. Even one that has ended keeps its claims from being deleted."""
+    """A Pod on a node. Even one that has ended keeps its PVCs from being deleted."""
 
     name: str
     uid: str
@@ -113,9 +113,9 @@ class PodFacts:
     """The name of the StatefulSet that owns it, if one does."""
     has_ended: bool = False
     grace_seconds: int = 0
-    """How long it may take to end, once it is being deleted."""
+    """The Pod's termination grace period."""
     ends_at: datetime | None = None
-    """The end of that time."""
+    """When the grace period of a deleted Pod ends."""
     finalizers: tuple[str, ...] = ()
 
 
@@ -124,11 +124,11 @@ class SwapChecks:
     """What would happen if a PVC were deleted and created again now."""
 
     refusal: str = ""
-    """Why admission or a quota would refuse a part of that."""
+    """Why admission control or a quota would refuse one of the requests."""
     templates: Mapping[str, ClaimFacts] = field(default_factory=dict)
     """The PVC of this name as each StatefulSet would create it."""
     is_guarded: bool = False
-    """True if SWAP_GUARD refuses the PVC from other creators."""
+    """True if `ROLLBACK_GUARD` prevents others from creating the PVC."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -155,13 +155,13 @@ class PersistentVolumeFacts:
     options: DriverOptions = field(default_factory=DriverOptions)
     reclaim_policy: ReclaimPolicy = ReclaimPolicy.RETAIN
     kept_by: str = ""
-    """Uid of the VolumeRestore that has set the policy Retain, to give its claim another volume."""
+    """Uid of the VolumeRestore that has set the policy Retain, to give its PVC another volume."""
     earlier_policy: ReclaimPolicy | None = None
-    """The policy that it had before that."""
+    """The reclaim policy from before the volume was retained."""
 
     @property
     def is_reopened(self) -> bool:
-        """True if a swap has kept it, and the next claim with its namespace and name gets it."""
+        """True if a rollback has retained the volume, and it will bind to the next PVC with the old name."""
         return bool(self.kept_by) and not self.claim_uid and not self.deleting
 
     @property
@@ -174,7 +174,7 @@ class PersistentVolumeFacts:
 
 @dataclass(frozen=True, slots=True)
 class ClaimedVolume:
-    """A claim and its PersistentVolume: the source of a backup, or what a restore is to create."""
+    """A PVC and its PersistentVolume: the source of a backup, or what a restore is to create."""
 
     name: str
     persistent_volume: str
@@ -184,12 +184,12 @@ class ClaimedVolume:
     fs_type: str = ""
     metadata: ClaimMetadata | None = None
     creator: Creator | None = None
-    """Only in a restore: what created the backed-up claim."""
+    """Only in a restore: what created the backed-up PVC."""
 
 
 @dataclass(frozen=True, slots=True)
 class NewPersistentVolume:
-    """A PersistentVolume for one Cinder volume, reserved for one claim in this namespace."""
+    """A PersistentVolume for one Cinder volume, reserved for one PVC in this namespace."""
 
     claim: ClaimedVolume
     """Its `persistent_volume` is the name of the new object."""
@@ -208,27 +208,26 @@ class NewPersistentVolume:
 
 @dataclass(frozen=True, slots=True)
 class NewClaim:
-    """A claim that requests one PersistentVolume by name."""
+    """A PVC that requests one PersistentVolume by name."""
 
     claim: ClaimedVolume
     size_gib: int
     restore_uid: str
     fields: str = ""
-    """`ClaimFacts.fields` of the claim whose place it takes."""
+    """`PvcFacts.fields` of the PVC that it replaces."""
 
 
 def volume_mode_of(text: object) -> VolumeMode:
-    """Block, or else Kubernetes' default, Filesystem."""
     return VolumeMode.BLOCK if text == VolumeMode.BLOCK else VolumeMode.FILESYSTEM
 
 
 def known_file_system(text: str) -> str:
-    """The file system if it may be mounted. Otherwise empty, which means the driver's default."""
+    """Return the file system if it may be mounted, or else an empty string, which means the driver's default."""
     return text if text in FILE_SYSTEMS else ""
 
 
 def is_bound(claim: ClaimFacts, volume: PersistentVolumeFacts) -> bool:
-    """True if claim and volume name each other, the claim by its uid."""
+    """Return True if the PVC names the PersistentVolume, and that refers back to the PVC with its UID."""
     return (
         claim.volume_name == volume.name
         and bool(claim.uid)
@@ -237,7 +236,7 @@ def is_bound(claim: ClaimFacts, volume: PersistentVolumeFacts) -> bool:
 
 
 def has_volume(claim: ClaimFacts, volume: PersistentVolumeFacts, volume_id: str) -> bool:
-    """True if the claim is bound to this Cinder volume."""
+    """Return True if the PVC is bound to this Cinder volume."""
     return is_bound(claim, volume) and (volume.driver, volume.volume_handle) == (CSI_DRIVER, volume_id)
 
 
@@ -246,33 +245,33 @@ def is_object_name(text: str) -> bool:
 
 
 def source_problem(name: str, claim: ClaimFacts | None, volume: PersistentVolumeFacts | None) -> CinderbankError | None:
-    """Why there is no Cinder volume behind the claim. Retryable if there may be one later, None if there is one."""
-    what = f'PersistentVolumeClaim "{name}" of spec.source'
+    """Return why the PVC has no Cinder volume to back up (Retryable if it may get one), or None if it has one."""
+    subject = f'PersistentVolumeClaim "{name}" of spec.source'
     if claim is None:
         return Unavailable(
-            f"{what} does not exist in this namespace; check the name. The operator keeps looking for it",
+            f"{subject} does not exist in this namespace; check the name. The operator keeps looking for it",
             reason="ClaimNotFound",
         )
     if claim.deleting:
         return Conflict(
-            f"{what} is being deleted; to back up its volume anyway, set spec.source.volumeID in a new VolumeBackup",
+            f"{subject} is being deleted; to back up its volume anyway, set spec.source.volumeID in a new VolumeBackup",
             reason="ClaimDeleting",
         )
     if claim.phase in ("Bound", "Lost") and volume is None:
         return SourceGone(
-            f'{what} was bound to PersistentVolume "{claim.volume_name}", which does not exist any '
+            f'{subject} was bound to PersistentVolume "{claim.volume_name}", which does not exist any '
             "more; if its Cinder volume still exists, set spec.source.volumeID in a new VolumeBackup",
             reason="PersistentVolumeGone",
         )
     if volume is None or claim.phase != "Bound" or not is_bound(claim, volume):
         return Unavailable(
-            f"{what} is {claim.phase} and not bound to a volume yet; the operator waits for it (with"
+            f"{subject} is {claim.phase} and not bound to a volume yet; the operator waits for it (with"
             " WaitForFirstConsumer a PVC is bound when the first Pod uses it)",
             reason="ClaimNotBound",
         )
     if volume.driver != CSI_DRIVER or _UUID.fullmatch(volume.volume_handle) is None:
         return Unsupported(
-            f'{what} has a volume of the driver "{volume.driver or "(no CSI driver)"}"; only volumes of '
+            f'{subject} has a volume of the driver "{volume.driver or "(no CSI driver)"}"; only volumes of '
             f"{CSI_DRIVER} can be backed up",
             reason="ClaimNotCinder",
         )
@@ -280,7 +279,7 @@ def source_problem(name: str, claim: ClaimFacts | None, volume: PersistentVolume
 
 
 def claimed(claim: ClaimFacts, volume: PersistentVolumeFacts) -> ClaimedVolume:
-    """What a backup stores about its claim."""
+    """Return what a backup stores about its PVC, without invalid values."""
     return ClaimedVolume(
         name=claim.name,
         persistent_volume=volume.name,
@@ -293,11 +292,11 @@ def claimed(claim: ClaimFacts, volume: PersistentVolumeFacts) -> ClaimedVolume:
 
 
 TAG = "cinderbank.io/pvc-"
-"""Prefix of the backup's tags that describe the claim. Bank format 1 has no other place for them."""
+"""Prefix of the backup's tags that describe the PVC. Bank format 1 has no other place for them."""
 
 
 def to_tags(source: ClaimedVolume, namespace: str) -> dict[str, str]:
-    """The tags that describe the claim, to be stored in the bank. Empty values are left out."""
+    """Return the tags that describe the PVC in the bank. Empty values are omitted."""
     tags = {
         "namespace": namespace,
         "name": source.name,
@@ -310,10 +309,7 @@ def to_tags(source: ClaimedVolume, namespace: str) -> dict[str, str]:
 
 
 def from_tags(tags: Mapping[str, str]) -> ClaimedVolume | None:
-    """The claim that a backup's tags describe. None if the backup was not made from a claim.
-
-    The tags come from a bank, so they are not trusted: a value that is not valid for its field is ignored.
-    """
+    """Return the PVC that a backup's tags describe, or None. Ignore invalid values, because a bank is untrusted."""
     name = tags.get(TAG + "name", "")
     if not is_object_name(name):
         return None
@@ -331,80 +327,79 @@ def from_tags(tags: Mapping[str, str]) -> ClaimedVolume | None:
 
 
 class Claims(Protocol):
-    """The PersistentVolumeClaims of ONE namespace, and the PersistentVolumes of its cluster.
+    """The PersistentVolumeClaims of one namespace, and the PersistentVolumes of its cluster.
 
-    Every method MAY raise Unavailable, AuthRefused and Forbidden (reason PersistentVolumesForbidden if the right to
-    PersistentVolumes is missing; the message names the manifest to apply). Reads are idempotent and never cached.
+    Every method may raise Unavailable, AuthRefused and Forbidden (reason PersistentVolumesForbidden without access to
+    PersistentVolumes; the message names the manifest to apply). Reads are idempotent and never cached.
 
     The caller chooses unique names, so a create can be repeated: it raises Conflict if the name exists. Deletes pass the
-    uid, so that a newer object of the same name SHOULD stay (Conflict). 404 counts as success, and the object is gone
+    uid, so that a newer object of the same name should stay (Conflict). 404 counts as success, and the object is gone
     once a later read does not find it.
     """
 
     def check_allowed(self) -> None:
         """Raise Forbidden (reason ClaimsNotAllowed) if no PersistentVolume may be created from volumes of this object's
-        cloud. MUST be called before anything is created for a claim."""
+        cloud. Must be called before anything is created for a PVC."""
 
     def find_claim(self, name: str) -> ClaimFacts | None: ...
 
     def find_persistent_volume(self, name: str) -> PersistentVolumeFacts | None: ...
 
     def find_claim_of(self, volume_id: VolumeId) -> tuple[ClaimFacts, PersistentVolumeFacts] | None:
-        """The claim of this namespace that is bound to the Cinder volume. A repeated search MUST NOT cost a request for
-        each claim."""
+        """Return the PVC bound to the Cinder volume, with its PV. Repeated calls must not cost a request per PVC."""
 
     def has_nodes_in(self, zone: str) -> bool:
-        """True if the CSI driver reports a node in this Cinder zone."""
+        """Return True if the CSI driver reports a node in this Cinder zone."""
 
     def zones_matter(self) -> bool:
-        """True if the CSI driver reports the zones of its nodes, and a volume must be in the zone of its node."""
+        """Return True if the CSI driver reports the zones of its nodes, and a volume must be in its node's zone."""
 
     def is_node_in(self, node: str, zone: str) -> bool: ...
 
     def find_class(self, name: str) -> ClassFacts | None:
-        """None also for a StorageClass of another driver."""
+        """Return the StorageClass, or None if it is missing or belongs to another driver."""
 
     def create_persistent_volume(self, wanted: NewPersistentVolume) -> str:
-        """Create a PersistentVolume that is reserved for the claim. Returns the uid. Also raises InvalidSpec."""
+        """Create a PersistentVolume that is reserved for the PVC, and return its UID. May also raise InvalidSpec."""
 
     def create_claim(self, wanted: NewClaim) -> str:
-        """Returns the uid. Also raises InvalidSpec, and SourceGone if the namespace does not exist."""
+        """Create a PVC and return its UID. May also raise InvalidSpec, or SourceGone if the namespace is missing."""
 
     def delete_persistent_volume(self, name: str, uid: str) -> None: ...
 
     def delete_claim(self, name: str, uid: str, version: str = "") -> None: ...
 
-    # To replace the volume of a claim. A missing right is Forbidden with the reason ReplaceForbidden. A change raises
-    # Conflict if the object is not the given version any more.
+    # The methods below serve a rollback. Without permission they raise Forbidden with the reason ReplaceForbidden. A
+    # change raises Conflict if the object no longer has the given version.
 
     def check_replacing(self, claim: ClaimFacts | None, volume: PersistentVolumeFacts | None) -> None:
-        """Raise Forbidden unless these may be changed. Changes nothing."""
+        """Raise Forbidden unless the operator may replace this PVC and modify this volume. Change nothing."""
 
     def check_swap(self, wanted: NewClaim, old: ClaimFacts | None, pods: Sequence[PodFacts]) -> SwapChecks:
-        """Changes nothing."""
+        """Return what would happen if `pods` were deleted and `old` were replaced by `wanted`. Change nothing."""
 
     def pods_using(self, claim: str) -> Sequence[PodFacts]: ...
 
     def delete_pod(self, pod: PodFacts) -> None: ...
 
     def wake_stateful_set(self, name: str, message: str) -> None:
-        """Make its controller try to create Pods now. It does not watch claims, and after each Pod that it could not
-        create on a deleted claim it waits twice as long, up to 17 minutes."""
+        """Make the StatefulSet controller try to create Pods now. It does not watch PVCs, and after each Pod that it
+        could not create on a deleted PVC it waits twice as long, up to 17 minutes."""
 
     def hold_claim(self, claim: ClaimFacts, *, is_held: bool) -> None:
-        """Add or remove SWAP_FINALIZER."""
+        """Add `ROLLBACK_FINALIZER` to the PVC, or remove it."""
 
     def disown_claim(self, claim: ClaimFacts) -> None:
-        """Make `is_managed_by_restore` false. No value changes."""
+        """Give up the restore's field ownership of the PVC (`is_managed_by_restore`), without changing any value."""
 
     def keep_volume(self, volume: PersistentVolumeFacts, restore_uid: str) -> None:
-        """Set the reclaim policy Retain, `kept_by` and `earlier_policy`."""
+        """Set the reclaim policy to Retain, and record `kept_by` and `earlier_policy`."""
 
     def unkeep_volume(self, volume: PersistentVolumeFacts) -> None:
-        """Take `keep_volume` back. The volume MUST be bound."""
+        """Undo `keep_volume`, which restores the earlier reclaim policy. The volume must be bound."""
 
     def reopen_volume(self, volume: PersistentVolumeFacts) -> None:
-        """Reserve a released volume for the next claim with the namespace and name of its last one."""
+        """Reserve a released volume for the next PVC with the namespace and name of its last one."""
 
     def close_volume(self, volume: PersistentVolumeFacts, restore_uid: str) -> None:
-        """Take `reopen_volume` back: the volume is retained, and names this uid, which no claim has."""
+        """Undo `reopen_volume`: retain the volume, and point its claimRef at `restore_uid`, so that no PVC binds."""

@@ -1,4 +1,4 @@
-"""Which labels and annotations of a claim a backup keeps, and how they are stored in its tags.
+"""Which labels and annotations of a PVC a backup keeps, and how they are stored in its tags.
 
 The same filter runs when they are recorded and when they are read, because a bank is not trusted.
 """
@@ -14,7 +14,7 @@ from itertools import count, takewhile
 from cinderbank.lineage import CLAIM_METADATA_TAG, MARKS
 
 MOST_CHARACTERS = 32 << 10
-"""Of all labels and annotations together, as JSON. Each VolumeBackup has them in its status."""
+"""The limit for all labels and annotations together, as JSON. Each VolumeBackup has them in its status."""
 MOST_ENTRIES = 512
 MOST_NAMED = 16
 MOST_KEY_CHARACTERS = 253 + 1 + 63
@@ -33,7 +33,7 @@ _OF_THE_CLUSTER = re.compile(
     r"([^/]+\.)?(pv|volume|storage|topology|failure-domain|control-plane|kubectl)(\.alpha|\.beta)?\.(kubernetes|k8s)\.io/"
     r"|([^/]+\.)?cinder\.csi\.openstack\.org/|k8s\.io/|kapp\.k14s\.io/original|velero\.io/(backup|restore)-name"
 )
-"""Binding, provisioner, node, zone, resizer, and copies of the old object."""
+"""Keys that describe the binding, provisioner, node, zone or resizer, or hold a copy of the old object."""
 
 _OF_THE_BINDING = re.compile(r"(pv|volume|control-plane)(\.alpha|\.beta)?\.kubernetes\.io/")
 
@@ -57,28 +57,28 @@ class ClaimMetadata:
 def portable(
     labels: Mapping[str, object], annotations: Mapping[str, object], *, in_place: bool = False
 ) -> ClaimMetadata | None:
-    """What is valid and does not belong to the cluster, as far as it fits: labels first, short ones first. None if
-    there is nothing. A PVC that is recreated `in_place` loses only what describes its old binding."""
+    """Return the valid labels and annotations that are not specific to the cluster, or None. If not all fit, prefer
+    labels, then short entries. A PVC that is recreated `in_place` loses only what describes its old binding."""
     dropped = _OF_THE_BINDING if in_place else _OF_THE_CLUSTER
-    room, left_out = MOST_CHARACTERS, []
+    budget, omitted = MOST_CHARACTERS, []
     kept: tuple[dict[str, str], dict[str, str]] = {}, {}
-    for given, into, valid in zip((labels, annotations), kept, (_LABEL_VALUE, _ANNOTATION_VALUE), strict=True):
-        for size, key in sorted((len(json.dumps([key, value])), key) for key, value in given.items()):
-            value = given[key]
+    for entries, into, valid in zip((labels, annotations), kept, (_LABEL_VALUE, _ANNOTATION_VALUE), strict=True):
+        for size, key in sorted((len(json.dumps([key, value])), key) for key, value in entries.items()):
+            value = entries[key]
             if not _is_key(key, any_case=valid is _ANNOTATION_VALUE):
-                left_out.append(OTHERS)
+                omitted.append(OTHERS)
             elif key in MARKS or dropped.match(key):
                 continue
-            elif isinstance(value, str) and size <= room and len(into) < MOST_ENTRIES and valid.fullmatch(value):
+            elif isinstance(value, str) and size <= budget and len(into) < MOST_ENTRIES and valid.fullmatch(value):
                 into[key] = value
-                room -= size
+                budget -= size
             else:
-                left_out.append(key)
-    return ClaimMetadata(*kept, _named(left_out)) if any(kept) or left_out else None
+                omitted.append(key)
+    return ClaimMetadata(*kept, _named(omitted)) if any(kept) or omitted else None
 
 
 def _is_key(key: object, *, any_case: bool) -> bool:
-    """Only the prefix of an annotation may have capitals."""
+    """Return True for a valid key. Pass `any_case` for an annotation, whose prefix may contain capitals."""
     return isinstance(key, str) and key.isascii() and _KEY.fullmatch(key.lower() if any_case else key) is not None
 
 
@@ -88,7 +88,7 @@ def _named(keys: list[str]) -> tuple[str, ...]:
 
 
 def without_owner(metadata: ClaimMetadata) -> ClaimMetadata:
-    """For a claim of another name or namespace, which the owner of the original does not know."""
+    """Remove the ownership keys of deployment tools, which would prune a PVC with another name or namespace."""
     labels, annotations = (
         {key: value for key, value in each.items() if not _OF_AN_OWNER.match(key)}
         for each in (metadata.labels, metadata.annotations)
@@ -97,7 +97,7 @@ def without_owner(metadata: ClaimMetadata) -> ClaimMetadata:
 
 
 def metadata_tags(metadata: ClaimMetadata | None) -> dict[str, str]:
-    """One JSON text in numbered parts. Every reader of format 1 opens and copies these."""
+    """Encode the metadata as JSON, split into numbered tags, which every reader of format 1 accepts and copies."""
     if metadata is None:
         return {}
     fields = {"labels": dict(metadata.labels), "annotations": dict(metadata.annotations), "leftOut": metadata.left_out}
@@ -107,7 +107,7 @@ def metadata_tags(metadata: ClaimMetadata | None) -> dict[str, str]:
 
 
 def metadata_of(tags: Mapping[str, str]) -> ClaimMetadata | None:
-    """Reads `metadata_tags`. Never raises: what cannot be used counts as left out."""
+    """Decode the result of `metadata_tags`. Never raise: unusable entries are reported in `left_out`."""
     text = "".join(takewhile(bool, (tags.get(f"{CLAIM_METADATA_TAG}{number}", "") for number in count())))
     if not text:
         return None

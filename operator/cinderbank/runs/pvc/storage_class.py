@@ -46,14 +46,12 @@ class ClassFacts:
 def filled_in(
     options: DriverOptions, persistent_volume: str, namespace: str, claim: str, annotations: Mapping[str, str]
 ) -> DriverOptions:
-    """Replaces the templates as the provisioner does. A Secret that gets no valid name is left out.
-
-    The owner of a claim chooses its name and annotations, so these never become the namespace of a Secret.
-    """
+    """Expand the templates in Secret references as the provisioner does, and omit those with an invalid result. The
+    owner of a PVC chooses its name (`claim`) and annotations, so these never become the namespace of a Secret."""
     trusted = {"pv.name": persistent_volume, "pvc.namespace": namespace}
-    of_claim = {"pvc.name": claim, **{f"pvc.annotations['{key}']": value for key, value in annotations.items()}}
+    untrusted = {"pvc.name": claim, **{f"pvc.annotations['{key}']": value for key, value in annotations.items()}}
     secrets = {
-        operation: (_filled(where, trusted), _filled(name, trusted | of_claim))
+        operation: (_filled(where, trusted), _filled(name, trusted | untrusted))
         for operation, (where, name) in options.secrets.items()
     }
     return replace(options, secrets={key: each for key, each in secrets.items() if all(map(_NAME.fullmatch, each))})

@@ -1,1 +1,1 @@
-"""The transports by which a job reaches the data of a volume: an attached device or a Glance image."""
+"""The transports by which a job reaches the data of a volume: Ceph, an attached device or a Glance image."""

@@ -20,15 +20,15 @@ from cinderbank.runs.steps import Effect, Step, TickContext
 ENCRYPTED = "the Ceph transport is not used for volumes that Cinder encrypts"
 _NOT_CONFIGURED = Warned(CEPH_NOT_ALLOWED, "no Ceph cluster is configured (docs/ceph.md)")
 _MAY_BE_LIBRBD = frozenset({Retryable.default_reason, "InternalError", "NoProgress", "OutOfMemory", "TransferDied"})
-"""If the last attempt has failed like this, another transport may still succeed."""
+"""librbd may cause these failures. If the last attempt ends with one, another transport may still succeed."""
 
 
-def with_keys(seen: L, context: TickContext, obstacle: str, *, writes: bool) -> L:
-    """Adds the keys, or why there are none. `obstacle` says why Ceph does not suit this backup or restore, if so."""
-    memory = seen.memory
-    is_allowed = seen.request.transport in (Transport.AUTO, Transport.CEPH)
+def with_keys(o: L, context: TickContext, obstacle: str, *, writes: bool) -> L:
+    """Add the Ceph keys, or record why there are none. `obstacle`, if set, is why Ceph does not suit this run."""
+    memory = o.memory
+    is_allowed = o.request.transport in (Transport.AUTO, Transport.CEPH)
     if not is_allowed or memory.transport not in (None, Transport.CEPH) or memory.no_ceph or context.ceph is None:
-        return seen
+        return o
     try:
         clusters = context.ceph(writes)
         if obstacle:
@@ -36,26 +36,26 @@ def with_keys(seen: L, context: TickContext, obstacle: str, *, writes: bool) -> 
     except Retryable:
         raise
     except CinderbankError as error:
-        return replace(seen, memory=replace(memory, no_ceph=Warned(error.reason, error.message)))
-    return replace(seen, ceph=clusters)
+        return replace(o, memory=replace(memory, no_ceph=Warned(error.reason, error.message)))
+    return replace(o, ceph=clusters)
 
 
 def ceph_choice(o: Observed) -> TransportChoice | None:
-    """Ceph if there are keys, else None. Raises Unsupported if it was requested and cannot be used."""
+    """Choose Ceph if there are keys, else return None. Raise Unsupported if Ceph was requested but is unusable."""
     is_requested = o.request.transport is Transport.CEPH
     if o.ceph:
         reason = "Requested" if is_requested else "CephConfigured"
         return TransportChoice(Transport.CEPH, reason, "the job accesses the data directly in Ceph")
     if not is_requested:
         return None
-    why = o.memory.no_ceph or _NOT_CONFIGURED
-    message = f"spec.transport is Ceph: {why.message}. Or create a new object with transport Auto"
-    raise Unsupported(message, reason=why.reason)
+    cause = o.memory.no_ceph or _NOT_CONFIGURED
+    message = f"spec.transport is Ceph: {cause.message}. Or create a new object with transport Auto"
+    raise Unsupported(message, reason=cause.reason)
 
 
 @dataclass(frozen=True, slots=True)
 class GiveUpCeph(Effect):
-    """End the job, and remember why Ceph is not used, so that the transport is chosen again. This is not a failure."""
+    """End the job, and record why Ceph is not used, so that the transport is chosen again. This is not a failure."""
 
     why: Warned
 
@@ -73,7 +73,7 @@ def without_keys(o: Observed) -> GiveUpCeph | None:
 
 
 def after_job(o: Observed) -> Step | None:
-    """As `transfer_step`, but Auto takes the next transport instead of waiting for Ceph or failing because of it."""
+    """Return `transfer_step`, except that Auto tries the next transport instead of waiting for Ceph or failing."""
     job = o.transfer
     if o.request.transport is Transport.CEPH:
         return transfer_step(o)

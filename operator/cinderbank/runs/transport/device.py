@@ -1,6 +1,6 @@
-"""Gives a volume to a Job as a block device, through the cluster's Cinder CSI driver, and takes it back.
+"""Attaches a volume to a Job as a block device, through the cluster's Cinder CSI driver, and detaches it.
 
-    volume ─► (into the project of the nodes) ─► claim and PersistentVolume ─► Job ─► delete all three ─► detached
+    volume ─► (into the project of the nodes) ─► PVC and PersistentVolume ─► Job ─► delete all three ─► detached
 
 The volume is the temporary one of a backup, or the new one of a restore; never the user's own. If it cannot be attached,
 `Memory.no_device` says why, and the transport is chosen again: Auto continues through Glance, Device fails.
@@ -27,35 +27,37 @@ OFFERED = "awaiting-transfer"
 NOT_MOVED = "an encrypted volume is not moved into the project of the nodes"
 SLOW_DETACH_SECONDS = 20.0
 DETACH_POLL_SECONDS = 1.0
-"""A detach waits for the kubelet's report, which comes every 10 s. More frequent looks would only load the cloud."""
+"""A detach waits for the kubelet's report, which comes every 10 s. More frequent polls would only load the cloud."""
 RELEASE_SECONDS = 600.0
-"""How long a run waits for the end of its PersistentVolume if Cinder shows the volume as detached. Kubernetes itself
-waits six minutes for a lost node."""
+"""How long a run waits for the deletion of its PersistentVolume if Cinder shows the volume as detached. Kubernetes
+itself waits six minutes for a lost node."""
 LONGEST_REATTACH_SECONDS = 12 * 3600
 
 
-# What a tick observes.
-
-
 def with_check(seen: L, context: TickContext, zone: str | None, *, is_needed: bool, is_encrypted: bool = False) -> L:
-    """Adds whether a volume of this zone can be attached. `is_needed` is true if Glance cannot do the work: then an
-    outage is raised, and does not decide."""
-    asked = seen.request.transport
-    if asked not in (Transport.AUTO, Transport.DEVICE) or seen.ceph or seen.memory.no_device or context.devices is None:
+    """Add whether a volume in this zone can be attached. If a device `is_needed` because Glance cannot do the work, or
+    was requested, raise on an outage instead of ruling the device out."""
+    requested = seen.request.transport
+    if (
+        requested not in (Transport.AUTO, Transport.DEVICE)
+        or seen.ceph
+        or seen.memory.no_device
+        or context.devices is None
+    ):
         return seen
     try:
         context.devices.check(zone)
         if is_encrypted and context.devices.other_project:
             raise Unsupported(NOT_MOVED, reason="VolumeTransferRefused")
     except CinderbankError as error:
-        if isinstance(error, Retryable) and (is_needed or asked is Transport.DEVICE):
+        if isinstance(error, Retryable) and (is_needed or requested is Transport.DEVICE):
             raise
         return replace(seen, memory=replace(seen.memory, no_device=NoDevice(error.reason, error.message)))
     return replace(seen, can_attach=True)
 
 
 def with_device(seen: L, context: TickContext, key: str, value: str) -> L:
-    """Adds claim and PersistentVolume, and the volumes with this tag that are in the project of the nodes."""
+    """Add the device's PVC and PersistentVolume, and the volumes with this tag in the project of the nodes."""
     devices = context.devices
     if devices is None:
         return seen
@@ -74,16 +76,13 @@ def with_device(seen: L, context: TickContext, key: str, value: str) -> L:
 
 
 def device_temporaries(o: Observed) -> tuple[Temporary, ...]:
-    found = o.device
-    return () if found is None else tuple(Temporary(kind, uid, found.name) for kind, uid in found.uids.items())
-
-
-# The steps.
+    device = o.device
+    return () if device is None else tuple(Temporary(kind, uid, device.name) for kind, uid in device.uids.items())
 
 
 @dataclass(frozen=True, slots=True)
 class GiveUpDevice(Step):
-    """Remember why the volume is not attached, so that the transport is chosen again. This is not a failure."""
+    """Record why the volume is not attached, so that the transport is chosen again. This is not a failure."""
 
     reason: str
     message: str
@@ -113,7 +112,7 @@ class DeleteDevice(Effect):
     intent = "delete-device"
 
     def begun(self, memory: M, now: datetime) -> M:
-        return intents.begun(intents.drop(memory, self.intent), self.intent, now, creates=False)  # never a repeat
+        return intents.begun(intents.drop(memory, self.intent), self.intent, now, creates=False)  # tries stays 1
 
     def perform(self, o: Observed, context: TickContext, memory: M) -> M:
         known(context.devices).delete()
@@ -124,7 +123,7 @@ class DeleteDevice(Effect):
 class MoveVolume(Effect):
     """Move the volume into the project of the nodes, or back, by a Cinder volume transfer.
 
-    Offer and acceptance are one step, because the key of the offer must not be stored. An offer that is left is withdrawn.
+    Offer and acceptance are one step, because the key of the offer must not be stored. A leftover offer is withdrawn.
     """
 
     intent = intents.MOVE
@@ -153,20 +152,17 @@ class WithdrawOffer(Effect):
         return memory
 
 
-# What comes next.
-
-
 def device_choice(o: Observed) -> TransportChoice | None:
-    """Device if the volume can be attached, else None. Raises Unsupported if it was requested and cannot be."""
+    """Choose Device if the volume can be attached, else return None. Raise if Device was requested but is unusable."""
     is_requested = o.request.transport is Transport.DEVICE
     if o.can_attach:
         reason = "Requested" if is_requested else "DeviceAvailable"
         return TransportChoice(Transport.DEVICE, reason, "the volume is attached to a Job as a block device")
     if not is_requested:
         return None
-    why = why_no_device(o)
-    message = f"spec.transport is Device: {why.message}. Or create a new object with transport Auto"
-    raise Unsupported(message, reason=why.reason)
+    cause = why_no_device(o)
+    message = f"spec.transport is Device: {cause.message}. Or create a new object with transport Auto"
+    raise Unsupported(message, reason=cause.reason)
 
 
 def why_no_device(o: Observed) -> NoDevice:
@@ -176,20 +172,20 @@ def why_no_device(o: Observed) -> NoDevice:
 
 
 def device_of(o: Observed, volume: VolumeFacts) -> Device | Step:
-    """The device once a Job can ask for it, or the step that it needs before."""
-    found, limit = o.device, _attach_limit(o)
-    if found is not None and found.volume_id == volume.id and found.is_bound:
-        return Device(volume.id, found.name, volume.size_gib * GIB, volume.encrypted)
-    if found is not None and found.volume_id == volume.id and not found.is_broken:
+    """Return the device once its PVC is bound, so that a Job can use it, or else the next step towards that."""
+    device, limit = o.device, _attach_limit(o)
+    if device is not None and device.volume_id == volume.id and device.is_bound:
+        return Device(volume.id, device.name, volume.size_gib * GIB, volume.encrypted)
+    if device is not None and device.volume_id == volume.id and not device.is_broken:
         age = age_seconds(o, intents.DEVICE)
         if age > limit.total_seconds():
-            return GiveUpDevice("AttachFailed", f"PersistentVolumeClaim {found.name} is not bound after {limit}")
-        return Wait(poll_seconds(age), "Attaching", f"PersistentVolumeClaim {found.name} is not bound yet")
+            return GiveUpDevice("AttachFailed", f"PersistentVolumeClaim {device.name} is not bound after {limit}")
+        return Wait(poll_seconds(age), "Attaching", f"PersistentVolumeClaim {device.name} is not bound yet")
     if step := detach(o, [volume]):
         return step
-    if kept := device_kept(o):  # a new one would have the same name
+    if wait := device_kept(o):  # a new one would have the same name
         is_late = age_seconds(o, DeleteDevice.intent) > limit.total_seconds()
-        return GiveUpDevice("AttachFailed", kept.message) if is_late else kept
+        return GiveUpDevice("AttachFailed", wait.message) if is_late else wait
     if o.memory.nodes_project is None or volume.id in o.moved:
         return CreateDevice(volume)
     if volume.encrypted:
@@ -198,18 +194,18 @@ def device_of(o: Observed, volume: VolumeFacts) -> Device | Step:
 
 
 def _attach_limit(o: Observed) -> timedelta:
-    """spec.timeouts.attach. If a Job has had the device before, also the time that it would take to repeat the work."""
+    """Return spec.timeouts.attach, plus the time that repeating the work would take if a Job has had the device."""
     memory = o.memory
     has_run = memory.furthest_bytes or any(
         intents.find(memory, each) for each in (intents.TRANSFER_OUTAGES, intents.WRITTEN)
     )
-    more = min(worked_seconds(memory, o.now), LONGEST_REATTACH_SECONDS) if has_run else 0
-    return o.request.timeouts.attach + timedelta(seconds=more)
+    extra_seconds = min(worked_seconds(memory, o.now), LONGEST_REATTACH_SECONDS) if has_run else 0
+    return o.request.timeouts.attach + timedelta(seconds=extra_seconds)
 
 
 def not_attached(o: Observed, step: str, *, is_needed: bool) -> Step | None:
-    """What follows if the Job of `step` did not get a usable device. If nothing else can do the work, a Job that has not started
-    is tried again, up to `retry_limit` times."""
+    """Return the step for a Job that has no usable device, else None: wait, then give up the transport. If the device
+    `is_needed` or was requested, retry a Job that has not started instead, up to `retry_limit` times."""
     job, limit = o.transfer, _attach_limit(o)
     if isinstance(job, JobFailed) and job.reason == "DeviceUnusable":
         return GiveUpDevice(job.reason, job.message)
@@ -226,22 +222,22 @@ def not_attached(o: Observed, step: str, *, is_needed: bool) -> Step | None:
 
 
 def detach(o: Observed, volumes: Sequence[VolumeFacts]) -> Step | None:
-    """Delete Job, claim and PersistentVolume. None once they are gone, and no volume is attached or offered.
+    """Return the next step to delete Job, PVC and PersistentVolume, or None once no volume is attached or offered.
 
-    The driver's attacher keeps a PersistentVolume until its last VolumeAttachment is gone. So nothing attaches later.
-    A driver that fails keeps it for ever, but only tries to detach. After RELEASE_SECONDS it is left to `device_kept`.
+    The driver's attacher keeps a PersistentVolume until its last VolumeAttachment is gone, so nothing attaches later. A
+    failing driver keeps it for ever, but only tries to detach, so this waits for it at most `MAX_PV_WAIT_SECONDS`.
     """
-    found, age = o.device, age_seconds(o, DeleteDevice.intent)
-    if found is not None and not (found.is_deleted and intents.find(o.memory, DeleteDevice.intent)):
+    device, age = o.device, age_seconds(o, DeleteDevice.intent)
+    if device is not None and not (device.is_deleted and intents.find(o.memory, DeleteDevice.intent)):
         return end_transfer(o) or DeleteDevice()
-    is_awaited = found is not None and age <= RELEASE_SECONDS
-    if (is_awaited or (found is not None and o.memory.transport is Transport.DEVICE)) and (step := end_transfer(o)):
+    is_awaited = device is not None and age <= RELEASE_SECONDS
+    if (is_awaited or (device is not None and o.memory.transport is Transport.DEVICE)) and (step := end_transfer(o)):
         return step
-    left = [f"volume {each.id} is {each.status}" for each in volumes if each.status in ATTACHED]
+    obstacles = [f"volume {each.id} is {each.status}" for each in volumes if each.status in ATTACHED]
     is_attached = any(each.status == "in-use" for each in volumes)
-    left += [f"{each.kind} {each.name} still exists" for each in device_temporaries(o) if is_awaited]
-    if left:
-        message = f"waiting until the volume is detached: {', '.join(left)}"
+    obstacles += [f"{each.kind} {each.name} still exists" for each in device_temporaries(o) if is_awaited]
+    if obstacles:
+        message = f"waiting until the volume is detached: {', '.join(obstacles)}"
         if age > SLOW_DETACH_SECONDS:
             message += (
                 ". If this lasts, its node is down, the CSI driver fails, or another server has it: see"
@@ -256,15 +252,15 @@ def detach(o: Observed, volumes: Sequence[VolumeFacts]) -> Step | None:
 
 
 def clean_device(o: Observed, volumes: Sequence[VolumeFacts]) -> Step | None:
-    """Detach the volumes, and delete those in the project of the nodes. None if nothing of a device is in the way."""
+    """Return the next step to detach the volumes and delete those in the nodes' project, or None when that is done."""
     if not (o.device or o.memory.nodes_project or intents.find(o.memory, intents.DEVICE)):
         return None
     return detach(o, volumes) or delete_volumes(o, [each for each in volumes if each.id in o.moved])
 
 
 def device_kept(o: Observed) -> Wait | None:
-    """Wait for a deleted claim or PersistentVolume that Kubernetes keeps. An object that is being deleted does not wait:
-    they disappear without its help."""
+    """Return a wait while Kubernetes keeps the device's deleted PVC or PersistentVolume. An object that is being
+    deleted does not wait, because they disappear without its help."""
     if o.device is None or o.identity.deleting:
         return None
     message = (

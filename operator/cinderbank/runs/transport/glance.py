@@ -48,14 +48,14 @@ REMOVAL_TRIES = 5
 
 @dataclass(frozen=True, slots=True)
 class Upload:
-    """How one volume is copied."""
+    """The settings for copying one volume into an image."""
 
     step: str
     """The intent of the upload."""
     reader: str
     """The intent of the transfer that reads the image."""
     asked: Transport
-    """AUTO if a raw image may take the place of a VDI one."""
+    """The requested transport. `AUTO` and `GLANCE` allow a fallback from VDI to raw."""
     transport: Transport
 
 
@@ -84,7 +84,7 @@ class UploadToImage(Effect):
 
 @dataclass(frozen=True, slots=True)
 class RemoveImageProperties(Effect):
-    """Remove those image properties of the temporary volume that Cinder lets us. The backup has those of its source."""
+    """Remove the temporary volume's image properties, where Cinder allows it. The backup stores the source's own."""
 
     intent = "image-properties"
     volume: VolumeFacts
@@ -97,7 +97,7 @@ class RemoveImageProperties(Effect):
 
 
 def _is_about_format(error: CinderbankError, volume: VolumeFacts) -> bool:
-    """Glance's schema refuses a property with the same words as a format, but quotes its name."""
+    """Return True if Glance refused the format. It refuses a property in the same words, but quotes its name."""
     quoted = (f"'{key}'" in error.message for key in volume.image_metadata if key != "disk_format")
     return error.reason == IMAGE_FORMAT_REFUSED and not any(quoted)
 
@@ -110,7 +110,7 @@ def _has_properties_to_remove(o: Observed, volume: VolumeFacts) -> bool:
 
 
 def finished_image(o: Observed, upload: Upload, found: Iterable[ImageFacts]) -> ImageFacts | Step | None:
-    """The image once it is active, or the step that it needs before. None if there is no image."""
+    """Return the image once it is active, or else the step that waits for it or replaces it, or None without one."""
     images = still_there(found)
     if upload.transport is Transport.RAW and (step := unwanted_image(o, images, upload.step, "UploadToImageFailed")):
         return step
@@ -126,15 +126,15 @@ def finished_image(o: Observed, upload: Upload, found: Iterable[ImageFacts]) -> 
     volume = first_usable(o.volumes, USELESS_VOLUME)
     if (volume is None or volume.status != "uploading") and age > intents.SETTLE_SECONDS:
         # Cinder ends `uploading` only once the image is active, and volumes are read before images.
-        what = f"image {image.id} is {image.status}, but Cinder no longer uploads to it"
-        return _remake_image(o, upload, image, what)
+        detail = f"image {image.id} is {image.status}, but Cinder no longer uploads to it"
+        return _remake_image(o, upload, image, detail)
     if age > limit.total_seconds():
         raise timed_out("ImageTimeout", f"image {image.id} is still {image.status}", limit, volume)
     return Wait(poll_seconds(age), "Imaging", f"image {image.id} is {image.status}")
 
 
 def upload_stage(o: Observed, create: UploadToImage) -> Step:
-    """Copy the volume into a new image, once it is `available`."""
+    """Return `create` once the volume is `available` and a try is due, or else the step that must come first."""
     volume, step, limit = create.volume, create.upload.step, o.request.timeouts.image
     if volume.status != "available":
         age = age_seconds(o, step if intents.find(o.memory, step) else intents.VOLUME)
@@ -152,23 +152,23 @@ def upload_stage(o: Observed, create: UploadToImage) -> Step:
 
 
 def unwanted_image(o: Observed, images: Sequence[ImageFacts], step: str, reason: str) -> Step | None:
-    """Delete a converted image if the transport is raw now. It is left from before a fallback."""
-    left = next((image for image in images if image.disk_format in CONVERTED), None)
-    if left is None:
+    """Return the step that deletes a converted image that remains from before a fallback to raw, or None."""
+    stale = next((image for image in images if image.disk_format in CONVERTED), None)
+    if stale is None:
         return None
-    message = f"image {left.id} is {left.disk_format}, which is not needed any more"
-    return remove_failed(o, step, DeleteImage(left.id), ResourceFailed(message, reason=reason))
+    message = f"image {stale.id} is {stale.disk_format}, which is not needed any more"
+    return remove_failed(o, step, DeleteImage(stale.id), ResourceFailed(message, reason=reason))
 
 
 def not_the_volume(o: Observed, upload: Upload, image: ImageFacts, size_bytes: int) -> FallBack | None:
-    """What follows if the image does not contain the volume, judged by its size. For a converted image that is the disk
-    size that Glance determined; if Glance did not, the transfer checks it."""
+    """Return None if the disk in the image has the volume's size. Otherwise fall back to raw, or raise. If Glance did
+    not determine the disk size of a converted image, the transfer checks it instead."""
     converted = image.disk_format in CONVERTED
-    found = image.virtual_size_bytes if converted else image.size_bytes
-    if found == size_bytes or (not found and converted):
+    disk_bytes = image.virtual_size_bytes if converted else image.size_bytes
+    if disk_bytes == size_bytes or (not disk_bytes and converted):
         return None
     message = (
-        f"the image that Cinder created has a disk of {found} bytes, but the volume has {size_bytes}. "
+        f"the image that Cinder created has a disk of {disk_bytes} bytes, but the volume has {size_bytes}. "
         "If a volume's data is a disk image (qcow2, vmdk, ...), Cinder unpacks it instead of copying the "
         "bytes, so the image is not used"
     )
@@ -178,54 +178,54 @@ def not_the_volume(o: Observed, upload: Upload, image: ImageFacts, size_bytes: i
 
 
 def not_readable(o: Observed, upload: Upload) -> FallBack | None:
-    """What follows if the transfer found that the image does not contain the volume."""
-    failed = o.transfer
-    if not isinstance(failed, JobFailed) or failed.reason not in NOT_THE_VOLUME:
+    """Fall back to raw, or raise, if the job found that the image does not contain the volume. Else return None."""
+    job = o.transfer
+    if not isinstance(job, JobFailed) or job.reason not in NOT_THE_VOLUME:
         return None
-    return _unconverted(upload, DataCorrupt(failed.message, reason=failed.reason))
+    return _unconverted(upload, DataCorrupt(job.message, reason=job.reason))
 
 
 def _unconverted(upload: Upload, error: CinderbankError) -> FallBack:
-    """The converted image is wrong or unreadable: use a raw one next, or fail."""
-    reason, what = (
+    """Return a fallback to raw for a wrong or unreadable image. Raise `error` if no fallback is allowed."""
+    reason, detail = (
         "ContentIsImage",
         "Cinder unpacked a disk image that it found in the volume, or the back end rounds sizes up",
     )
     if error.reason == "ImageUnsupported":
-        reason, what = "ConversionFailed", "the image that Cinder created cannot be read"
-    return raw_or_raise(error, upload.asked, upload.transport, reason, what)
+        reason, detail = "ConversionFailed", "the image that Cinder created cannot be read"
+    return raw_or_raise(error, upload.asked, upload.transport, reason, detail)
 
 
 def _no_conversion(o: Observed, upload: Upload) -> FallBack | None:
-    """Cinder could not create a converted image: use a raw one next, unless a transfer has already read an image."""
+    """Return a fallback to raw after a failed conversion. Return None if not allowed, or a job has read an image."""
     if intents.find(o.memory, upload.reader) is not None:
         return None
-    what = f"Cinder created no {upload.transport.disk_format} image of the volume"
-    choice = fallback(upload.asked, upload.transport, "ConversionFailed", what)
+    detail = f"Cinder created no {upload.transport.disk_format} image of the volume"
+    choice = fallback(upload.asked, upload.transport, "ConversionFailed", detail)
     return None if choice is None else FallBack(choice)
 
 
-def _remake_image(o: Observed, upload: Upload, image: ImageFacts, what: str) -> Step:
+def _remake_image(o: Observed, upload: Upload, image: ImageFacts, detail: str) -> Step:
     if step := _no_conversion(o, upload):
         return step
-    error = _upload_failed(o, upload, what)
+    error = _upload_failed(o, upload, detail)
     return remove_failed(o, upload.step, DeleteImage(image.id, because=error), error)
 
 
-def _upload_failed(o: Observed, upload: Upload, what: str) -> CinderbankError:
+def _upload_failed(o: Observed, upload: Upload, detail: str) -> CinderbankError:
     volume = first_usable(o.volumes, USELESS_VOLUME)
-    error = cinder_failure(o, what, "UploadToImageFailed", "" if volume is None else volume.id, UPLOAD_TO_IMAGE)
+    error = cinder_failure(o, detail, "UploadToImageFailed", "" if volume is None else volume.id, UPLOAD_TO_IMAGE)
     error.message = with_way_out(error.message, upload.asked)
     return error
 
 
 def failed_uploads(o: Observed, step: str, images: Sequence[ImageFacts]) -> list[tuple[VolumeFacts, str]]:
-    """Volumes whose upload has produced no usable image, so that Cinder may have a message about them."""
+    """Return the volumes whose upload has produced no usable image, each with `step`, to look up Cinder's messages."""
     if not intents.made_something(o.memory, step) or any(image.status == "active" for image in images):
         return []
     return [(v, step) for v in o.volumes if v.status not in USELESS_VOLUME and v.status != "uploading"]
 
 
 def may_have_image(memory: Memory) -> bool:
-    """False if Glance need not be asked: the transport is direct, and no earlier request may create an image late."""
+    """Return False if Glance need not be queried: the transport is direct, and no image can appear late."""
     return not memory.is_direct or intents.find(memory, intents.LOST + intents.IMAGE) is not None

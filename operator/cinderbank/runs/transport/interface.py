@@ -29,25 +29,25 @@ class RunTransport(Protocol[L]):
     NAME: Transport
 
     def observe(self, seen: L, context: TickContext) -> L:
-        """Adds what the choice of this transport depends on."""
+        """Return the observation with the facts that the choice of this transport depends on."""
 
     def prepare(self, o: L) -> Step:
-        """The next step towards a running job (backup) or towards the new volume (restore)."""
+        """Return the next step towards a running job (backup) or towards the new volume (restore)."""
 
     def clean_up(self, o: L) -> Step | None:
-        """Deletes what keeps the volumes busy. None if nothing is left, or if this transport was never used."""
+        """Return the next step to delete what keeps the volumes busy, or None if this transport has left nothing."""
 
 
 _T = TypeVar("_T", bound=RunTransport[Any])
 
 
 def chosen(transports: Sequence[_T], memory: Memory) -> _T:
-    """The transport in use. For Glance the status has the image format instead of its name."""
+    """Return the transport in use. For Glance, the status records the image format instead of its name."""
     name = memory.transport if memory.is_direct else Transport.GLANCE
     return next(each for each in transports if name is each.NAME)
 
 
 def clean_up_abandoned(transports: Sequence[RunTransport[L]], o: L) -> Step | None:
-    """Cleans up after the transports that may have been tried before the chosen one."""
+    """Return the next clean-up step of the transports that may have been tried before the chosen one, or None."""
     earlier = transports[: transports.index(chosen(transports, o.memory))]
     return next((step for each in earlier if (step := each.clean_up(o))), None)

@@ -22,13 +22,13 @@ class S3Host(NamedTuple):
 
 
 def s3_host(host: str) -> S3Host | None:
-    """Returns None unless this is a host of Amazon S3. A load balancer or a server in EC2 is none."""
+    """Parse a host name of Amazon S3. Return None for any other, including a load balancer or a server in EC2."""
     found = _S3.fullmatch(host)
     return found and S3Host(found["region"] or "", bool(found["fips"]), not found["label"])
 
 
 def regional_host(service: str, region: str, *, is_fips: bool = False, is_dualstack: bool = False) -> str:
-    """`service` is s3 or sts; only S3 takes `is_dualstack`."""
+    """Return the host name of `service` (s3 or sts) in a region. Only S3 supports `is_dualstack`."""
     domain = {"cn": "amazonaws.com.cn", "eusc": "amazonaws.eu"}.get(region.partition("-")[0], "amazonaws.com")
     if is_fips and not (service == "sts" and region.startswith("us-gov-")):  # there the ordinary STS has FIPS
         service += "-fips"

@@ -1,6 +1,6 @@
 """Reads the user's profile of the AWS CLI, and resolves endpoints as the CLI does. A test compares this with botocore.
 
-Where the CLI would pass over a setting and connect to AWS instead of the user's own store, the profile is refused.
+Where the CLI would ignore a setting and connect to AWS instead of the user's own store, the profile is refused.
 Nothing here opens a connection or runs a program.
 """
 
@@ -24,7 +24,7 @@ _REMEDY = "correct it, or name the store in AWS_ENDPOINT_URL_S3"
 
 
 def variable(*names: str) -> str:
-    """Returns the first of these environment variables that is not empty."""
+    """Return the value of the first of these environment variables that is not empty, or ""."""
     return next(filter(None, (os.environ.get(name, "").strip() for name in names)), "")
 
 
@@ -37,7 +37,7 @@ class ProfileFile:
 
     @classmethod
     def read(cls, named_by: str, default: str) -> ProfileFile:
-        """A missing file has no sections. Raises InvalidSpec, OSError."""
+        """Parse the file in the variable `named_by`, or `default`. It may be missing. Raises InvalidSpec, OSError."""
         path = Path(os.path.expanduser(os.path.expandvars(os.environ.get(named_by) or default)))
         parser = configparser.RawConfigParser(inline_comment_prefixes=("#", ";"))
         try:
@@ -51,7 +51,7 @@ class ProfileFile:
         return cls(path, {" ".join(map(_unquoted, it.split(None, 1))): _flat(parser[it]) for it in parser.sections()})
 
     def profile(self, name: str) -> Section | None:
-        """Either file may use either spelling of the heading. The later section takes precedence."""
+        """Return the settings under [NAME] and [profile NAME], if any. The later section takes precedence."""
         found = [each for heading, each in self.sections.items() if heading in (name, f"profile {name}")]
         return {key: value for each in found for key, value in each.items()} if found else None
 
@@ -60,18 +60,18 @@ class ProfileFile:
 
 
 def _flat(section: configparser.SectionProxy) -> Section:
-    found = {}
+    settings = {}
     for name, value in section.items():
         first, *nested = value.split("\n")
-        found[name] = _unquoted(first)
+        settings[name] = _unquoted(first)
         for key, _, text in (line.partition("=") for line in nested if line):
-            found[f"{name}.{key.strip().lower()}"] = _unquoted(text)
-    return found
+            settings[f"{name}.{key.strip().lower()}"] = _unquoted(text)
+    return settings
 
 
 def _is_misspelled(name: str) -> bool:
-    own = name.removeprefix("s3.")
-    return "." not in own and own not in _READ and bool(get_close_matches(own, _READ, cutoff=0.85))
+    key = name.removeprefix("s3.")
+    return "." not in key and key not in _READ and bool(get_close_matches(key, _READ, cutoff=0.85))
 
 
 def _unquoted(text: str) -> str:
@@ -88,7 +88,7 @@ class Profile:
 
     @classmethod
     def read(cls) -> Profile:
-        """Raises InvalidSpec, OSError."""
+        """Read the profile that the environment selects. Raises InvalidSpec, OSError."""
         named_by = next(filter(variable, ("AWS_PROFILE", "AWS_DEFAULT_PROFILE")), "")
         return cls(
             variable(named_by) if named_by else "default",
@@ -105,23 +105,23 @@ class Profile:
         return (variable(f"AWS_{setting.upper()}") or self.settings.get(setting, "")).lower() == "true"
 
     def endpoint(self, service: str, *, takes_general: bool = True) -> str:
-        """Returns the configured endpoint of s3 or sts; empty if that of AWS is meant. Without `takes_general`, the
+        """Return the configured endpoint of s3 or sts; empty if that of AWS is meant. Without `takes_general`, the
         profile's endpoint_url for all services is left out. Raises InvalidSpec."""
         nested = f"{service}.endpoint_url"
-        found = (
+        url = (
             variable(f"AWS_ENDPOINT_URL_{service.upper()}", "AWS_ENDPOINT_URL")
             or self._services().get(nested)
             or self.settings.get(nested)
             or (self.settings.get("endpoint_url", "") if takes_general else "")
         )
-        if found and self.is_on("ignore_configured_endpoint_urls"):
+        if url and self.is_on("ignore_configured_endpoint_urls"):
             raise InvalidSpec(
                 f"an endpoint of {service.upper()} is configured, but AWS_IGNORE_CONFIGURED_ENDPOINT_URLS or"
                 f" ignore_configured_endpoint_urls of profile {self.name!r} is true; remove one of the two"
             )
-        if not found and service == "s3":
+        if not url and service == "s3":
             self._require_aws_is_meant()
-        return found
+        return url
 
     def _services(self) -> Section:
         if not (name := self.settings.get("services")):
@@ -141,13 +141,13 @@ class Profile:
                 reason="CredentialsMissing",
             )
         for name, value in (self.settings | self._services()).items():
-            is_swallowed = name.endswith(".endpoint_url") and self.settings.get(name.partition(".")[0])
+            is_misindented = name.endswith(".endpoint_url") and self.settings.get(name.partition(".")[0])
             if "://" in name:  # an indented line without `=`
                 raise InvalidSpec(
                     f"profile {self.name!r} or its services section has a URL on a line of its own, or without `=` before"
                     f" it, below {name.partition('.')[0][:80]}; {_REMEDY}"
                 )
-            if value and (is_swallowed or _MISPLACED.fullmatch(name) or _is_misspelled(name)):
+            if value and (is_misindented or _MISPLACED.fullmatch(name) or _is_misspelled(name)):
                 raise InvalidSpec(
                     f"profile {self.name!r} or its services section has {name[:80]}, which the AWS CLI does not read. It"
                     f" must be endpoint_url in the profile, or indented below `s3 =` in the section; {_REMEDY}"

@@ -1,4 +1,4 @@
-"""Limits the bytes per second to and from an S3 store."""
+"""Limits the bytes per second to and from an S3 store, for all threads of a process together."""
 
 from __future__ import annotations
 
@@ -8,7 +8,6 @@ from collections.abc import Callable, Iterable, Iterator
 
 from cinderbank.bank.store.interface import Buffer
 
-# The bandwidth to and from a bank, shared by all threads of a process.
 
 PIECE_BYTES = 64 << 10
 """A body is sent in pieces of this size, so that no server waits long for the next one."""

@@ -14,31 +14,31 @@ from cinderbank.stores.s3.signed_http import S3Credentials
 
 LOOK_SECONDS = 0.5
 MOST_RENEWALS = 3
-"""For one request: a source may change without an end, and never have keys that work."""
+"""For one request, because a source may keep changing and never have keys that work."""
 
 
 class Keys(Protocol):
-    """The keys of one store. Thread-safe."""
+    """Provides the S3 keys of one store. Thread-safe."""
 
     def current(self) -> S3Credentials:
-        """Raises S3Problem or CinderbankError if there are none."""
+        """Return the keys to sign with. Raises S3Problem or CinderbankError if there are none."""
 
     def worked(self, keys: S3Credentials) -> None:
-        """The store has accepted these."""
+        """Record that the store has accepted these keys."""
 
     def renew(self, refused: S3Credentials, *, is_certain: bool) -> bool:
-        """Return True if `current` has other keys now. `is_certain` is False if the refusal may as well be a missing
-        right."""
+        """Try to replace keys that the store has refused. Return True if `current` has other keys now. `is_certain` is
+        False if the cause may also be a missing permission."""
 
     def close(self) -> None: ...
 
 
 @dataclass(frozen=True, slots=True)
 class Renewal:
-    """How keys that somebody else renews are read again."""
+    """How to reload keys that another program rotates."""
 
     read: Callable[[], object]
-    """Anything but S3Credentials, a CinderbankError and an OSError count as no change: a source may be half written."""
+    """A CinderbankError, an OSError or a result other than S3Credentials is ignored: a source may be half written."""
     patience_seconds: float = 0.0
     """How long to wait for new keys. Keys that have never worked are not waited for: they are wrong, and no work is lost."""
     clock: Callable[[], float] = time.monotonic
@@ -46,7 +46,7 @@ class Renewal:
 
 
 class StoredKeys:
-    """`Keys` that are stored somewhere. Without a `renewal` they never change."""
+    """A `KeyProvider` for keys from a Secret, a file or the environment. Without a `renewal` they never change."""
 
     def __init__(self, keys: S3Credentials, renewal: Renewal | None) -> None:
         self._keys = keys
@@ -54,7 +54,7 @@ class StoredKeys:
         self._lock = threading.Lock()
         self._has_worked = False
         self._waits_until: float | None = None
-        """One limit for all threads, from the first refusal after a success."""
+        """One deadline for all threads, from the first refusal after a success."""
 
     def current(self) -> S3Credentials:
         return self._keys
@@ -65,11 +65,11 @@ class StoredKeys:
     def renew(self, refused: S3Credentials, *, is_certain: bool) -> bool:
         if (renewal := self._renewal) is None:
             return False
-        until = renewal.clock()
+        deadline = renewal.clock()
         if is_certain and self._has_worked:
-            until = self._waits_until = self._waits_until or until + renewal.patience_seconds
+            deadline = self._waits_until = self._waits_until or deadline + renewal.patience_seconds
         while not self._has_other(refused, renewal):
-            if renewal.clock() >= until:
+            if renewal.clock() >= deadline:
                 return False
             renewal.sleep(LOOK_SECONDS)
         return True

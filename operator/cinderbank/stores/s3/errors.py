@@ -4,9 +4,9 @@ One table serves all stores. Its codes are those that AWS, Ceph RGW, MinIO, Goog
 B2, Swift's s3api, Alibaba OSS, Wasabi, SeaweedFS and Garage document or send.
 docs/reference/s3-stores.md shows this table.
 
-An error is permanent only when the store itself says so, in an S3 error document: the page of a proxy proves nothing,
-whatever its status. Messages contain only codes, statuses and our own words: texts of the HTTP client or of a store may
-repeat secrets that were sent.
+An error is permanent only when the store itself reports it, in an S3 error document: the page of a proxy proves
+nothing, whatever its status. Messages contain only codes, statuses and our own words: texts of the HTTP client or of a
+store may repeat secrets that were sent.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ class Refusal:
     error: type[CinderbankError]
     reason: str
     says: str
-    """The description of the problem, for the user."""
+    """The description of the problem, for the user. `way_out` is its remedy."""
     way_out: str
     codes: frozenset[str] = field(default_factory=frozenset)
     statuses: frozenset[int] = field(default_factory=frozenset)
@@ -286,20 +286,20 @@ def meaning(status: int, code: str, message: bytes = b"") -> Refusal:
     that document.
 
     Status 507 always means a full store. Otherwise the code decides, and the status when the code is in no row. A
-    phrase is tried only for codes that say little more than "no": the message of an outage may mention a quota, too,
+    phrase is tried only for generic codes: the message of an outage may mention a quota, too,
     and so may the name of a bucket.
     """
     if status == 507:
         return FULL
-    known = _CODES.get(code)
-    if known is NO_FEATURE and WRITING.phrase is not None and WRITING.phrase.match(message):  # MinIO without a KMS
+    by_code = _CODES.get(code)
+    if by_code is NO_FEATURE and WRITING.phrase is not None and WRITING.phrase.match(message):  # MinIO without a KMS
         return WRITING
-    if message and 400 <= status < 500 and known in (None, NO_RIGHT, TOO_LARGE):
+    if message and 400 <= status < 500 and by_code in (None, NO_RIGHT, TOO_LARGE):
         for row in TABLE:
             if row.phrase is not None and row.phrase.match(message):
                 return row
-    if known is not None:
-        return known
+    if by_code is not None:
+        return by_code
     by_status = next((row for row in TABLE if status in row.statuses), UNKNOWN)
     return by_status if code or by_status.without_document else NOT_S3
 
@@ -344,8 +344,7 @@ class S3Problem(Exception):
 
     @classmethod
     def retryable(cls, text: str) -> S3Problem:
-        """Return the problem for an unusable response that may be better in a few seconds; `text` is our own
-        message."""
+        """Return the problem for an unusable response that a retry may fix. `text` is our own message."""
         return cls(OUTAGE, text)
 
     @classmethod
@@ -354,8 +353,8 @@ class S3Problem(Exception):
         return cls(OUTAGE, text, is_final=True)
 
     def to_domain(self, verb: str, key: str, where: str, source: str = "") -> CinderbankError:
-        """Return the exception for the user; its message names the bank, the request and the way out, and `source` if
-        the credentials were refused or lack a right."""
+        """Return the exception for the user; its message names the bank, the request and the remedy, and `source` if
+        the credentials were refused or lack a permission."""
         refusal = self.refusal
         text = f"bank {where}: {verb} {key or '/'}: {self.text}"
         if source and refusal in (ACCOUNT, CREDENTIALS, NO_RIGHT):
@@ -364,35 +363,34 @@ class S3Problem(Exception):
 
 
 def problem_of_answer(status: int, body: bytes, region: str = "") -> S3Problem:
-    """Return the problem that an HTTP error response describes. `region` is the value of its header
-    x-amz-bucket-region."""
+    """Return the problem that an HTTP error response describes. `region` is its header x-amz-bucket-region."""
     document = _DOCUMENT.search(body)
     text = document.group() if document else b""
-    # Codes are plain words: nothing else gets into a message.
+    # Only a plain word is accepted as the code, so that no other text of the store gets into a message.
     code = (_plain(text, b"Code") or "NoCode") if text else ""
     return _problem(status, code, text, region if _PLAIN.fullmatch(region) else "")
 
 
 def problem_of_code(code: str, message: str = "") -> S3Problem:
-    """Return the problem of one key in the response to a request for many."""
+    """Return the problem of one key in the response to a bulk delete."""
     plain = code if _PLAIN.fullmatch(code) else "NoCode"
     return _problem(400, plain, f"<Message>{message}</Message>".encode())
 
 
 def _problem(status: int, code: str, text: bytes, region: str = "") -> S3Problem:
     refusal = meaning(status, code, _raw(text, b"Message").strip())
-    says, way_out = refusal.says, refusal.way_out
+    description, remedy = refusal.says, refusal.way_out
     if storage_class := _plain(text, b"StorageClass"):
-        says += f" (class {storage_class})"
+        description += f" (class {storage_class})"
     region = region or _plain(text, b"Region")
     if not region and refusal is ELSEWHERE and (expected := _EXPECTED_REGION.search(_raw(text, b"Message"))):
         region = expected.group(1).decode("ascii")
     if region and refusal.reason == "BankServedElsewhere":
-        way_out = f"the store says that its region is {region}; {way_out}"
+        remedy = f"the store says that its region is {region}; {remedy}"
     detail = f"{code}, HTTP {status}" if code else f"HTTP {status}"
-    wants = status in (400, 501) and refusal in (UNKNOWN, NO_FEATURE)
-    said = f"{says} ({detail}); {way_out}"
-    return S3Problem(refusal, said, code=code, status=status, region=region, is_about_checksum=wants)
+    may_need_checksum = status in (400, 501) and refusal in (UNKNOWN, NO_FEATURE)
+    message = f"{description} ({detail}); {remedy}"
+    return S3Problem(refusal, message, code=code, status=status, region=region, is_about_checksum=may_need_checksum)
 
 
 def _plain(document: bytes, name: bytes) -> str:
@@ -419,9 +417,9 @@ def problem_of_exception(error: Exception) -> S3Problem | None:
         )
     if isinstance(error, http.ProxyError):
         refused = _TUNNEL.search(str(error.original_error))
-        why = f"returned HTTP {refused.group(1)}" if refused else "cannot be reached"
+        cause = f"returned HTTP {refused.group(1)}" if refused else "cannot be reached"
         return S3Problem.retryable(
-            f"the proxy of HTTP_PROXY or HTTPS_PROXY {why}; correct it, or name the store in NO_PROXY"
+            f"the proxy of HTTP_PROXY or HTTPS_PROXY {cause}; correct it, or name the store in NO_PROXY"
         )
     if isinstance(error, http.SSLError | ssl.SSLError):
         return S3Problem.retryable("TLS failed; does the endpoint speak https on this port?")

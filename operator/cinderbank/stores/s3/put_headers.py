@@ -29,18 +29,18 @@ class PutOptions:
     """What the owner of a bucket demands of a PUT. An empty text leaves that to the store."""
 
     algorithm: str = ""
-    """Of the server-side encryption."""
+    """The algorithm of the server-side encryption."""
     key_id: str = ""
     storage_class: str = ""
-    """Of chunks only. Small objects are read often, and the cheaper classes charge a minimum size."""
+    """Applies to chunks only. Small objects are read often, and the cheaper classes charge a minimum size."""
 
     def check(self) -> None:
         """Raise InvalidSpec, which names the invalid field."""
         if self.algorithm not in ("", *ALGORITHMS):
             raise invalid_field("serverSideEncryption.algorithm", self.algorithm, f"one of {', '.join(ALGORITHMS)}")
         if self.key_id and not (self.algorithm.startswith("aws:kms") and _KEY_ID.fullmatch(self.key_id)):
-            wanted = "the id, alias or ARN of a key, and the algorithm must be aws:kms or aws:kms:dsse"
-            raise invalid_field("serverSideEncryption.keyID", self.key_id, wanted)
+            expected = "the id, alias or ARN of a key, and the algorithm must be aws:kms or aws:kms:dsse"
+            raise invalid_field("serverSideEncryption.keyID", self.key_id, expected)
         if self.storage_class.upper() in ARCHIVE_CLASSES:
             raise invalid_field(
                 "storageClass", self.storage_class, "a class that can be read immediately, such as GLACIER_IR"
@@ -49,7 +49,7 @@ class PutOptions:
             raise invalid_field("storageClass", self.storage_class, "the name of a class, such as STANDARD_IA")
 
     def headers(self, key: str, body: Body) -> dict[str, str]:
-        """`key` is relative to the bank."""
+        """Return the encryption and storage class headers for an object. `key` is relative to the bank."""
         is_chunk = layout.is_chunk(key) or (layout.is_probe(key) and body_bytes(body) >= CHUNK_PROBE_BYTES)
         found = {
             "x-amz-server-side-encryption": self.algorithm,
@@ -59,13 +59,13 @@ class PutOptions:
         return {name: value for name, value in found.items() if value}
 
     def listed_class(self, name: str) -> str:
-        """Return the class of a listed object as the bank sees it. Our own class is known to be read at once, so it has
-        no name; except the one that can move objects into an archive."""
+        """Return the storage class of a listed object, or "" for the configured class, which is known to be readable
+        immediately. INTELLIGENT_TIERING is always returned, because it can move objects into an archive."""
         return "" if name == self.storage_class.upper() != "INTELLIGENT_TIERING" else name
 
 
-def invalid_field(name: str, value: str, wanted: str) -> InvalidSpec:
-    return InvalidSpec(f"bank {name} {value[:200]!r}: it must be {wanted}")
+def invalid_field(name: str, value: str, expected: str) -> InvalidSpec:
+    return InvalidSpec(f"bank {name} {value[:200]!r}: it must be {expected}")
 
 
 def lock_headers(retention: Retention) -> dict[str, str]:
@@ -76,7 +76,7 @@ def lock_headers(retention: Retention) -> dict[str, str]:
 
 
 class Checksum(IntEnum):
-    """In the order of their cost: CRC32 takes 0.3 CPU seconds for a GiB, MD5 takes 2."""
+    """The checksums of a PUT, in the order of their cost: CRC32 takes 0.3 CPU seconds for a GiB, MD5 takes 2."""
 
     NONE = 0
     CRC32 = 1

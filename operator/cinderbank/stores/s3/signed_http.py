@@ -60,7 +60,7 @@ class S3Credentials:
     """Where they come from, for messages: the Secret and its fields."""
 
     def __post_init__(self) -> None:
-        """Raises InvalidSpec for what cannot be sent in a header. The error of the HTTP client would quote it."""
+        """Raise InvalidSpec for keys that cannot be sent in a header. The HTTP client's error would quote them."""
         in_header = self.access_key + (self.session_token or "")
         if not (in_header.isascii() and in_header.isprintable()) or "\n" in self.secret_key:
             raise InvalidSpec(
@@ -72,7 +72,7 @@ class S3Credentials:
 
 @dataclass(frozen=True, slots=True)
 class S3Location:
-    """The place of a bank. Slashes at the ends of endpoint and prefix are ignored. `addressing` is auto, path or
+    """The location of a bank. Slashes at the ends of endpoint and prefix are ignored. `addressing` is auto, path or
     virtual; `region` may be empty. `ca_file` replaces the system's CAs."""
 
     endpoint_url: str
@@ -83,7 +83,7 @@ class S3Location:
     ca_file: str | None = None
     insecure_skip_tls_verify: bool = False
     writing: PutOptions = field(default=PutOptions(), repr=False)
-    """Not in the repr, which identifies the place."""
+    """Not in the repr, which identifies the location."""
 
     def check(self) -> None:
         """Raise InvalidSpec, which names the invalid field."""
@@ -102,21 +102,21 @@ class S3Location:
             raise invalid_field("addressing", "virtual", f"path: bucket {self.bucket!r} is not a valid host name")
 
     def _check_endpoint(self) -> None:
-        wanted = "https://host, https://host:port or https://host/path"
+        expected = "https://host, https://host:port or https://host/path"
         try:
             url = urlsplit(self.endpoint_url)
             port = url.port
         except ValueError:
-            raise invalid_field("endpoint", self.endpoint_url, wanted) from None
+            raise invalid_field("endpoint", self.endpoint_url, expected) from None
         if url.username is not None or url.query or url.fragment:
             raise InvalidSpec(
-                f"bank endpoint: holds credentials or a query; it must be {wanted}, credentials belong in the Secret"
+                f"bank endpoint: holds credentials or a query; it must be {expected}, credentials belong in the Secret"
             )
         if self.bucket and url.path.rstrip("/").rpartition("/")[2] == self.bucket:
             raise invalid_field("endpoint", self.endpoint_url, "without the bucket, which has a field of its own")
-        good = url.scheme in ("http", "https") and url.hostname and port != 0
-        if not good or not _PATH.fullmatch(url.path.rstrip("/")):
-            raise invalid_field("endpoint", self.endpoint_url, wanted)
+        is_valid = url.scheme in ("http", "https") and url.hostname and port != 0
+        if not is_valid or not _PATH.fullmatch(url.path.rstrip("/")):
+            raise invalid_field("endpoint", self.endpoint_url, expected)
 
     @property
     def folder(self) -> str:
@@ -137,8 +137,8 @@ class S3Location:
         host = urlsplit(self.endpoint_url).hostname or ""
         if aws := s3_host(host):
             return aws.region
-        named = _REGION_OF_HOST.match(host)  # other providers imitate the names of AWS
-        return named[1] if named else ""
+        found = _REGION_OF_HOST.match(host)  # other providers imitate the names of AWS
+        return found[1] if found else ""
 
     def address(self, region: str) -> SplitResult:
         """Return the URL of the bucket if it is in this region. Its path is quoted and does not end with a slash."""
@@ -163,8 +163,8 @@ class S3Location:
         host = url.hostname or ""
         # These providers refuse path style, or will. A bucket name with a dot matches no wildcard certificate.
         aws = s3_host(host)
-        wants = aws.is_public if aws else host.endswith((".aliyuncs.com", ".myqcloud.com"))
-        return wants and _HOST_NAME.fullmatch(self.bucket) is not None
+        needs_virtual = aws.is_public if aws else host.endswith((".aliyuncs.com", ".myqcloud.com"))
+        return needs_virtual and _HOST_NAME.fullmatch(self.bucket) is not None
 
 
 @dataclass(frozen=True, slots=True)
@@ -175,17 +175,15 @@ class Proxy:
 
 
 def proxy_for(url: str) -> Proxy | None:
-    """Return the proxy that the environment names for this URL; None for a direct connection.
-
-    Raises InvalidSpec for an invalid value, which the message does not repeat: it may contain a password.
-    """
+    """Return the proxy that the environment names for this URL; None for a direct connection. Raises InvalidSpec for an
+    invalid value, without quoting it, because it may contain a password."""
     proxies = getproxies_environment()
     address = urlsplit(url)
-    named = proxies.get(address.scheme) or proxies.get("all")
-    if not named or _is_exempt(address, proxies):
+    setting = proxies.get(address.scheme) or proxies.get("all")
+    if not setting or _is_exempt(address, proxies):
         return None
     with suppress(ValueError):
-        proxy = urlsplit(named if "://" in named else f"http://{named}")
+        proxy = urlsplit(setting if "://" in setting else f"http://{setting}")
         port = f":{proxy.port}" if proxy.port else ""
         if proxy.scheme in ("http", "https") and proxy.hostname:
             host = f"[{proxy.hostname}]" if ":" in proxy.hostname else proxy.hostname
@@ -200,8 +198,8 @@ def proxy_for(url: str) -> Proxy | None:
 
 def _is_exempt(address: SplitResult, proxies: dict[str, str]) -> bool:
     """Return True when NO_PROXY covers this address; it lists names, and networks such as 10.0.0.0/8."""
-    places = address.netloc, address.hostname or ""  # of IPv6 the latter has no brackets
-    if any(proxy_bypass_environment(place, proxies) for place in places):
+    hosts = address.netloc, address.hostname or ""  # of IPv6 the latter has no brackets
+    if any(proxy_bypass_environment(each, proxies) for each in hosts):
         return True
     with suppress(ValueError):
         host = IPv4Address(address.hostname or "")
@@ -215,14 +213,14 @@ def _is_exempt(address: SplitResult, proxies: dict[str, str]) -> bool:
 CONNECT_SECONDS = 10.0
 READ_SECONDS = 60.0
 POOL_CONNECTIONS = MOST_REQUESTS
-"""So many are kept once they were needed: at a distance a new one costs several round trips."""
+"""The idle connections to keep. With a distant object store, the round trips for a new one are expensive."""
 SENT_BYTES = 256 << 10
 """A body is given to the socket in pieces of this size, as the timeout holds for each piece as a whole."""
 CA_VARIABLE = "AWS_CA_BUNDLE"
 
 
 def connections(location: S3Location) -> urllib3.PoolManager:
-    """Return a connection pool that does not retry, and follows no redirect unless a request asks for it.
+    """Return a connection pool that does not retry, and follows no redirect unless a request enables that.
 
     CAs are those of `location.ca_file`, else of AWS_CA_BUNDLE, else of SSL_CERT_FILE or the system. Raises InvalidSpec
     for an invalid proxy or CA file in the environment.
@@ -230,7 +228,7 @@ def connections(location: S3Location) -> urllib3.PoolManager:
     options: dict[str, Any] = {
         "num_pools": 4,
         "maxsize": POOL_CONNECTIONS,
-        "retries": False,  # counted once, in s3.Retries
+        "retries": False,  # only `S3Store` retries
         "timeout": urllib3.Timeout(connect=CONNECT_SECONDS, read=READ_SECONDS),
         **_tls(location),
     }
@@ -275,13 +273,12 @@ class S3Requests:
         credentials: S3Credentials | Callable[[], S3Credentials],
         bandwidth: Bandwidth | None,
     ) -> None:
-        """A function is asked for the credentials of each request. Raises InvalidSpec for an invalid location."""
+        """If `credentials` is a function, call it for each request. Raises InvalidSpec for an invalid location."""
         location.check()
         self._location = location
         region = location.first_region
         self._place = region, location.address(region)
-        """One tuple, so that both change together: another thread may change the region while this one signs a
-        request."""
+        """One tuple, so that both change together while another thread may be signing a request."""
         self._credentials = credentials
         self._bandwidth = bandwidth
         self._pool = connections(location)
@@ -297,8 +294,8 @@ class S3Requests:
     def learnt_region(self, region: str) -> bool:
         """Use the region that the store names from now on. Returns False when that changes nothing, or when the bank's
         spec names a region."""
-        known, _ = self._place
-        if region in ("", known) or not self._location.may_learn_region:
+        current, _ = self._place
+        if region in ("", current) or not self._location.may_learn_region:
             return False
         self._place = region, self._location.address(region)
         return True
@@ -316,10 +313,10 @@ class S3Requests:
         connection to the pool; otherwise it is closed."""
         region, address = self._place
         path = f"{address.path}/{quote(key, safe='/~')}"
-        asked = urlencode(sorted((query or {}).items()), safe="~", quote_via=quote)
+        query_string = urlencode(sorted((query or {}).items()), safe="~", quote_via=quote)
         # The content of an object is hashed already; a second hash would cost more than everything else.
         payload = UNSIGNED if method == "PUT" else hashlib.sha256(cast("bytes", body or b"")).hexdigest()
-        url = address._replace(path=path, query=asked)
+        url = address._replace(path=path, query=query_string)
         headers = dict(headers or {})
         sent: Iterable[Buffer] | None = None
         if body is not None:
@@ -340,13 +337,13 @@ class S3Requests:
         )
 
     def _signed(
-        self, method: str, url: SplitResult, region: str, payload: str, given: dict[str, str]
+        self, method: str, url: SplitResult, region: str, payload: str, extra: dict[str, str]
     ) -> dict[str, str]:
         """Return all headers of a request, with their signature. Stores refuse many headers unless they are signed."""
         keys = self._credentials() if callable(self._credentials) else self._credentials
         now = utcnow()
         headers: dict[str, str | list[str] | tuple[str]] = {
-            **{name: value for name, value in given.items() if name not in _REMOVED_BY_PROXIES},
+            **{name: value for name, value in extra.items() if name not in _REMOVED_BY_PROXIES},
             "Host": url.netloc,  # for a proxy, urllib3 adds a second one unless it has this spelling
             "x-amz-content-sha256": payload,
             "x-amz-date": to_amz_date(now),
@@ -362,29 +359,28 @@ class S3Requests:
             content_sha256=payload,
             date=now,
         )
-        return given | cast("dict[str, str]", signed)
+        return extra | cast("dict[str, str]", signed)
 
     def put(self, key: str, body: Body, headers: dict[str, str]) -> urllib3.BaseHTTPResponse:
         """Send a PUT and return the response. Some servers refuse a large body by its length and close the connection:
-        with TLS the response is then lost, and looks like a network failure, so the server is asked again without a
+        with TLS the response is then lost, and looks like a network failure, so the headers are sent again without a
         body."""
         try:
             return self.send("PUT", key, body=body, headers=headers)
         except (SSLError, ProtocolError):
             if body_bytes(body) < LARGE_BYTES:
                 raise
-            refused = self._ask_first(key, body_bytes(body), headers)
-            if refused is None:
+            problem = self._ask_first(key, body_bytes(body), headers)
+            if problem is None:
                 raise
-        raise refused
+        raise problem
 
     def _ask_first(self, key: str, length: int, headers: dict[str, str]) -> S3Problem | None:
-        """Return the server's refusal of the headers alone; None when it accepts them, or the connection fails
-        again."""
+        """Send only the headers of a PUT. Return the problem, or None if they are accepted or the connection fails."""
         headers = {**headers, "Content-Length": str(length), "Expect": "100-continue"}
         try:
-            with self.send("PUT", key, headers=headers, body=(), wait=ASK_SECONDS) as answer:
-                return None if answer.status < 400 else refusal_of(answer)
+            with self.send("PUT", key, headers=headers, body=(), wait=ASK_SECONDS) as response:
+                return None if response.status < 400 else refusal_of(response)
         except HTTPError:
             return None
 

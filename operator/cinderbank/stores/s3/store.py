@@ -59,7 +59,8 @@ T = TypeVar("T")
 Row = TypeVar("Row", bound=Listed | Version)
 ABSENT = ("NoSuchKey", "NoSuchVersion")
 MOVES_TIMES = re.compile(r"SeaweedFS|Ceph|tx[0-9a-f]{21}-[0-9a-f]{10}-")
-"""The names of these two servers, and the request ids of radosgw, which may not send its name."""
+"""Matches the servers that change a version's time when its lock is extended: by name, or by the request id of radosgw,
+which may not send its name."""
 NOT_LOCKED = ("NoSuchObjectLockConfiguration", "ObjectLockConfigurationNotFoundError")
 
 
@@ -106,9 +107,9 @@ class S3Store:
     ) -> None:
         """Sends no request. Raises InvalidSpec for an invalid location.
 
-        `slow_down` is called for each response that asks for fewer requests. `bandwidth` limits the transfer of
+        `slow_down` is called for each response that demands fewer requests. `bandwidth` limits the transfer of
         objects; listings and short responses are not counted. A listing that takes longer than `listing_seconds` raises
-        OutOfTime, because a faulty store can list without an end. `line` measures and limits all requests.
+        OutOfTime, because a faulty store can list without an end. `line` is the request limiter for all requests.
         With `renewal`, a request whose keys are refused is repeated if their source has other ones.
         """
         self._keys: Keys = (
@@ -150,33 +151,33 @@ class S3Store:
         return self._try("GET", version.key, lambda: self._get(version.key, max_bytes, version.id))
 
     def _get(self, key: str, max_bytes: int, version_id: str = "") -> bytes | None:
-        with self._http.send("GET", self._root + key, _of_version(version_id)) as answer:
-            self.has_named_version |= "x-amz-version-id" in answer.headers
-            if answer.status != 200:
-                if _is_there(answer):
+        with self._http.send("GET", self._root + key, _of_version(version_id)) as response:
+            self.has_named_version |= "x-amz-version-id" in response.headers
+            if response.status != 200:
+                if _is_there(response):
                     raise S3Problem.retryable("the store has the object, but does not send it")
                 return None
-            if version_id not in NO_IDS and answer.headers.get("x-amz-version-id", version_id) != version_id:
+            if version_id not in NO_IDS and response.headers.get("x-amz-version-id", version_id) != version_id:
                 raise S3Problem(NO_FEATURE, "the store sends a different version than the requested one")
-            return self._read(answer, key, max_bytes)
+            return self._read(response, key, max_bytes)
 
-    def _read(self, answer: urllib3.BaseHTTPResponse, key: str, most_bytes: int) -> bytes:
+    def _read(self, response: urllib3.BaseHTTPResponse, key: str, max_bytes: int) -> bytes:
         """Read the whole body. The stated length may be wrong: never more than the limit is read."""
-        length = _object_length(answer)
-        if length is not None and length > most_bytes:
-            raise DataCorrupt(f"{key} has {length} bytes, at most {most_bytes} were expected")
-        pieces, left = list[bytes](), most_bytes + 1
-        # urllib3 copies what it has read, unless that is exactly what it was asked for.
-        step = (length or left) if self._bandwidth is None else PIECE_BYTES
-        while left > 0 and (piece := answer.read(min(step, left))):
+        length = _object_length(response)
+        if length is not None and length > max_bytes:
+            raise DataCorrupt(f"{key} has {length} bytes, at most {max_bytes} were expected")
+        pieces, remaining = list[bytes](), max_bytes + 1
+        # urllib3 copies what it has read, unless that is exactly the requested length.
+        step = (length or remaining) if self._bandwidth is None else PIECE_BYTES
+        while remaining > 0 and (piece := response.read(min(step, remaining))):
             if self._bandwidth is not None:
                 # Counted after it has arrived: a wrong length must not make other threads wait.
                 self._bandwidth.take(len(piece))
             pieces.append(piece)
-            left -= len(piece)
+            remaining -= len(piece)
         body = pieces[0] if len(pieces) == 1 else b"".join(pieces)
-        if len(body) > most_bytes:
-            raise DataCorrupt(f"{key} has more than the {most_bytes} bytes that were expected")
+        if len(body) > max_bytes:
+            raise DataCorrupt(f"{key} has more than the {max_bytes} bytes that were expected")
         if length is not None and len(body) != length:
             raise S3Problem.retryable(f"the body ended after {len(body)} of {length} bytes")
         return body
@@ -190,33 +191,33 @@ class S3Store:
     def _peek(self, row: Listed, count_bytes: int, version_id: str = "") -> Peeked | None:
         # Not HEAD, which also succeeds for an object in an archive.
         first_bytes = {"Range": f"bytes=0-{count_bytes - 1}"}
-        with self._http.send("GET", self._root + row.key, _of_version(version_id), headers=first_bytes) as answer:
-            if answer.status not in (200, 206):
-                return Peeked(b"") if _is_there(answer) else None
-            body = self._read(answer, row.key, row.size_bytes)  # a store may ignore the range
-            return Peeked(body[:count_bytes], "expiry-date" in answer.headers.get("x-amz-restore", ""))
+        with self._http.send("GET", self._root + row.key, _of_version(version_id), headers=first_bytes) as response:
+            if response.status not in (200, 206):
+                return Peeked(b"") if _is_there(response) else None
+            body = self._read(response, row.key, row.size_bytes)  # a store may ignore the range
+            return Peeked(body[:count_bytes], "expiry-date" in response.headers.get("x-amz-restore", ""))
 
     def head(self, key: str) -> int | None:
         return self._try("HEAD", key, lambda: self._head(key))
 
     def _head(self, key: str) -> int | None:
-        with self._http.send("HEAD", self._root + key) as answer:
-            answer.read()
-            if answer.status == 200 and "ETag" in answer.headers:
-                length = answer.headers.get("Content-Length", "")
+        with self._http.send("HEAD", self._root + key) as response:
+            response.read()
+            if response.status == 200 and "ETag" in response.headers:
+                length = response.headers.get("Content-Length", "")
                 if length.isdecimal():
                     return int(length)
-            if answer.status == 429 or answer.status >= 500:
-                raise problem_of_answer(answer.status, b"")
+            if response.status == 429 or response.status >= 500:
+                raise problem_of_answer(response.status, b"")
         # The response to a HEAD has no body: only the error document of a GET shows the problem.
         first_byte = {"Range": "bytes=0-0"}
-        with self._http.send("GET", self._root + key, headers=first_byte) as answer:
-            if answer.status not in (200, 206):
-                return 0 if _is_there(answer) else None
-            length = str(_object_length(answer))
-            if answer.status == 206:
-                answer.read(1)
-                length = answer.headers.get("Content-Range", "").rpartition("/")[2]
+        with self._http.send("GET", self._root + key, headers=first_byte) as response:
+            if response.status not in (200, 206):
+                return 0 if _is_there(response) else None
+            length = str(_object_length(response))
+            if response.status == 206:
+                response.read(1)
+                length = response.headers.get("Content-Range", "").rpartition("/")[2]
             if not length.isdecimal():
                 raise S3Problem.retryable("the store does not say how long the object is")
             return int(length)
@@ -233,10 +234,9 @@ class S3Store:
         return self._try("PUT", key, lambda: send(key, body, headers), body_bytes(body))
 
     def _create(self, key: str, body: Body, headers: dict[str, str]) -> bool:
-        """Write with the condition, or detect that the store does not support it."""
+        """Write with `If-None-Match`, or without it from now on if the store does not support it."""
         for _ in range(2):
-            # Two refusals are needed, because without the condition a PUT overwrites: one strange response is not
-            # enough.
+            # Require two refusals, not one odd response, because a PUT without the condition overwrites.
             try:
                 return self._put(key, body, {**headers, "If-None-Match": "*"})
             except S3Problem as problem:
@@ -249,7 +249,7 @@ class S3Store:
     def _put(self, key: str, body: Body, headers: dict[str, str]) -> bool:
         """Write with the cheapest checksum that the store accepts. S3 demands one of an object that is locked."""
         checksum = max(self._checksum, Checksum.CRC32 if "x-amz-object-lock-mode" in headers else Checksum.NONE)
-        is_learnt = False
+        is_upgraded = False
         while True:
             try:
                 stored = self._send_object(key, body, {**headers, **checksum.headers(body)})
@@ -257,22 +257,22 @@ class S3Store:
                 lacks_another_feature = checksum is Checksum.NONE and problem.refusal is NO_FEATURE
                 if checksum is Checksum.MD5 or lacks_another_feature or not problem.is_about_checksum:
                     raise
-                checksum, is_learnt = Checksum(checksum + 1), True
+                checksum, is_upgraded = Checksum(checksum + 1), True
             else:
-                if is_learnt:
+                if is_upgraded:
                     self._checksum = max(self._checksum, checksum)
                 return stored
 
     def _send_object(self, key: str, body: Body, headers: dict[str, str]) -> bool:
-        with self._http.put(self._root + key, body, headers) as answer:
-            self.has_named_version |= "x-amz-version-id" in answer.headers
-            if answer.status == 412 and "If-None-Match" in headers:
-                answer.read(ERROR_BODY_BYTES)
+        with self._http.put(self._root + key, body, headers) as response:
+            self.has_named_version |= "x-amz-version-id" in response.headers
+            if response.status == 412 and "If-None-Match" in headers:
+                response.read(ERROR_BODY_BYTES)
                 return False
-            if not 200 <= answer.status < 300:
-                raise refusal_of(answer)
-            answer.read(ERROR_BODY_BYTES)
-            is_stored = "ETag" in answer.headers
+            if not 200 <= response.status < 300:
+                raise refusal_of(response)
+            response.read(ERROR_BODY_BYTES)
+            is_stored = "ETag" in response.headers
         if not is_stored and self._head(key) != body_bytes(body):
             # A proxy may return 200 for anything.
             raise S3Problem.retryable("the response does not come from an S3 server, and the object was not stored")
@@ -282,17 +282,17 @@ class S3Store:
         if not keys:
             return []
         if self._deletes_many:
-            what = f"{len(keys)} objects from {keys[0]}"
+            description = f"{len(keys)} objects from {keys[0]}"
             with suppress(Unsupported):  # the store ignores `?delete`
-                if (failures := self._try("DELETE", what, lambda: self._delete_batches(keys))) is not None:
+                if (failures := self._try("DELETE", description, lambda: self._delete_batches(keys))) is not None:
                     return failures
         with ThreadPoolExecutor(DELETES_AT_ONCE, thread_name_prefix="delete") as pool:
-            each = list(pool.map(self._delete, keys))
+            results = list(pool.map(self._delete, keys))
         self._deletes_many = False
-        return [failure for failure in each if failure is not None]
+        return [failure for failure in results if failure is not None]
 
     def _delete_batches(self, keys: Sequence[str]) -> list[DeleteFailure] | None:
-        """None when the store has no bulk delete."""
+        """Delete in bulk, in small batches after a timeout. Return the failures, or None without bulk delete."""
         size = SMALL_BATCH if self._deletes_slowly else len(keys)
         failures: list[DeleteFailure] = []
         for first in range(0, len(keys), size):
@@ -307,20 +307,20 @@ class S3Store:
         return failures
 
     def _delete_at_once(self, keys: Sequence[str]) -> list[DeleteFailure] | None:
-        """None when the store does not support it."""
+        """Send one bulk delete. Return the failures, or None if the store does not support or allow it."""
         objects = "".join(f"<Object><Key>{escape(self._root + key)}</Key></Object>" for key in keys)
         body = f'<Delete xmlns="{NAMESPACE}"><Quiet>true</Quiet>{objects}</Delete>'.encode()
-        with self._http.send("POST", "", {"delete": ""}, body, _of_document(body)) as answer:
-            if answer.status != 200:
-                problem = refusal_of(answer)
+        with self._http.send("POST", "", {"delete": ""}, body, _of_document(body)) as response:
+            if response.status != 200:
+                problem = refusal_of(response)
                 # Deleting one at a time has the same effect, so a wrong guess is harmless. Ceph refuses the whole request
                 # unless a policy allows to delete in all of the bucket.
                 if problem.refusal in (NO_FEATURE, NO_RIGHT, UNKNOWN) or problem.status in (405, 501):
                     return None
                 raise problem
-            refused = root_of(whole(answer), "DeleteResult").iterfind("{*}Error")
+            refused = root_of(whole(response), "DeleteResult").iterfind("{*}Error")
         failures = []
-        asked = set(keys)
+        requested = set(keys)
         for each in refused:
             code = text_of(each, "Code")
             problem = problem_of_code(code, text_of(each, "Message"))
@@ -329,15 +329,15 @@ class S3Store:
             # Only a requested key gets into a message, not any text that the store sends.
             key = text_of(each, "Key").removeprefix(self._root)
             if code != "NoSuchKey":
-                failures.append(DeleteFailure(key if key in asked else "?", problem.code))
+                failures.append(DeleteFailure(key if key in requested else "?", problem.code))
         return failures
 
     def _delete(self, key: str) -> DeleteFailure | None:
         def delete() -> DeleteFailure | None:
-            with self._http.send("DELETE", self._root + key) as answer:
-                if answer.status == 204 or (answer.status == 200 and not answer.read(1)):
+            with self._http.send("DELETE", self._root + key) as response:
+                if response.status == 204 or (response.status == 200 and not response.read(1)):
                     return None
-                problem = refusal_of(answer)
+                problem = refusal_of(response)
             if problem.status == 404 and problem.code == "NoSuchKey":
                 return None
             if problem.refusal in (NO_RIGHT, LOCKED, UNKNOWN):
@@ -350,24 +350,24 @@ class S3Store:
         if delimiter not in ("", "/"):
             raise ValueError("S3 is listed flat or by '/'")
         # XML cannot represent every key that foreign objects may have.
-        asked = {"list-type": "2", "encoding-type": "url", "prefix": self._root + prefix}
+        query = {"list-type": "2", "encoding-type": "url", "prefix": self._root + prefix}
         if delimiter:
-            asked["delimiter"] = delimiter
+            query["delimiter"] = delimiter
         after = self._root + start_after if start_after else ""
-        for row in self._listing(prefix, asked, {"start-after": after} if after else {}, page_of, attrgetter("key")):
+        for row in self._listing(prefix, query, {"start-after": after} if after else {}, page_of, attrgetter("key")):
             # Needed for a store that does not support start-after.
             if row.is_prefix or row.key > after:
                 yield self._in_bank(row)
 
     def list_versions(self, prefix: str, start_after: str = "") -> Iterator[Version]:
-        asked = {"versions": "", "encoding-type": "url", "prefix": self._root + prefix}
+        query = {"versions": "", "encoding-type": "url", "prefix": self._root + prefix}
         after = self._root + start_after if start_after > prefix else ""
         first = {"key-marker": after} if after else {}
 
         def parse(body: bytes) -> tuple[list[Version], dict[str, str]]:
             return versions_page_of(body, self.moves_times)
 
-        for row in self._listing(prefix, asked, first, parse, attrgetter("key", "id")):
+        for row in self._listing(prefix, query, first, parse, attrgetter("key", "id")):
             if row.key > after:
                 yield self._in_bank(row)
 
@@ -378,31 +378,30 @@ class S3Store:
     def _listing(
         self,
         prefix: str,
-        asked: dict[str, str],
-        going_on: dict[str, str],
+        query: dict[str, str],
+        cursor: dict[str, str],
         parse: Callable[[bytes], tuple[list[Row], dict[str, str]]],
-        name_of: Callable[[Row], Hashable],
+        id_of: Callable[[Row], Hashable],
     ) -> Iterator[Row]:
         """Yield the rows of all pages. Keys include the bank's prefix."""
-        # The start of each page: a faulty store, or a cache before it, could repeat pages for ever. Takes two short
-        # texts for 1000 rows.
-        been: set[Hashable] = set()
+        # The cursor and first row of each page, because a faulty store or a cache could repeat pages for ever.
+        seen_pages: set[Hashable] = set()
 
         def next_page() -> tuple[list[Row], dict[str, str]]:
-            with self._http.send("GET", "", {**asked, **going_on}) as answer:
-                if answer.status != 200:
-                    raise refusal_of(answer)
-                signs = (answer.headers.get(name, "") for name in ("Server", "x-amz-request-id"))
-                self.moves_times |= any(map(MOVES_TIMES.match, signs))
-                self.is_swift |= "X-Trans-Id" in answer.headers
-                found, further = parse(whole(answer))
-            if any(not row.key.startswith(asked["prefix"]) for row in found):
+            with self._http.send("GET", "", {**query, **cursor}) as response:
+                if response.status != 200:
+                    raise refusal_of(response)
+                server_ids = (response.headers.get(name, "") for name in ("Server", "x-amz-request-id"))
+                self.moves_times |= any(map(MOVES_TIMES.match, server_ids))
+                self.is_swift |= "X-Trans-Id" in response.headers
+                page, next_cursor = parse(whole(response))
+            if any(not row.key.startswith(query["prefix"]) for row in page):
                 raise S3Problem.retryable("the listing contains a key that was not requested")
-            if found and name_of(found[0]) in been:
+            if page and id_of(page[0]) in seen_pages:
                 raise S3Problem.retryable("the listing repeats a page")
-            if frozenset(further.items()) in been:
+            if frozenset(next_cursor.items()) in seen_pages:
                 raise S3Problem.retryable("the listing is not complete and does not say where it continues")
-            return found, further
+            return page, next_cursor
 
         ends_at = time.monotonic() + self._listing_seconds
         while True:
@@ -411,18 +410,18 @@ class S3Store:
                     f"bank {self.where()}: LIST {prefix} did not finish within {self._listing_seconds:.0f} s: the"
                     " store is slow, returns an endless listing, or the bank holds very many objects"
                 )
-            rows, going_on = self._try("LIST", prefix, next_page)
+            rows, cursor = self._try("LIST", prefix, next_page)
             yield from rows
-            if not going_on:
+            if not cursor:
                 return
-            been.update((frozenset(going_on.items()), *map(name_of, rows[:1])))
+            seen_pages.update((frozenset(cursor.items()), *map(id_of, rows[:1])))
 
     def retention(self, key: str, version_id: str = "") -> Retention | None:
-        def ask() -> Retention | None:
-            with self._http.send("GET", self._root + key, {"retention": "", **_of_version(version_id)}) as answer:
-                if answer.status == 200:
-                    return self._retention_in(answer, key, version_id)
-                problem = refusal_of(answer)
+        def request() -> Retention | None:
+            with self._http.send("GET", self._root + key, {"retention": "", **_of_version(version_id)}) as response:
+                if response.status == 200:
+                    return self._retention_in(response, key, version_id)
+                problem = refusal_of(response)
             if problem.code in NOT_LOCKED:
                 self._knows_retention = True
             # The last two: a delete marker, and a bucket without object lock.
@@ -430,12 +429,12 @@ class S3Store:
                 return None
             raise problem
 
-        return self._try("GET retention of", key, ask)
+        return self._try("GET retention of", key, request)
 
-    def _retention_in(self, answer: urllib3.BaseHTTPResponse, key: str, version_id: str) -> Retention | None:
-        """A store that ignores `?retention`, as Swift does, sends the object itself, with its ETag."""
-        if "ETag" in answer.headers:
-            body, is_object = answer.read(ERROR_BODY_BYTES), False
+    def _retention_in(self, response: urllib3.BaseHTTPResponse, key: str, version_id: str) -> Retention | None:
+        """Parse the retention. Return None if the store ignores `?retention` and sends the object, as Swift does."""
+        if "ETag" in response.headers:
+            body, is_object = response.read(ERROR_BODY_BYTES), False
             try:
                 root_of(body, "Retention")
             except S3Problem:
@@ -446,20 +445,20 @@ class S3Store:
                 self._knows_retention = False
                 return None
         else:
-            body = whole(answer)
+            body = whole(response)
         found = retention_of(body)
         self._knows_retention = True
         return found
 
     def retain(self, version: Version, retention: Retention, *, bypasses: bool = False) -> bool:
-        """With `bypasses` it asks the store to override Governance.
+        """Lock a version. Return False if it is gone or the store refuses. `bypasses` overrides Governance mode.
 
         A store that ignores `?retention` would store the document in place of the object. So nothing is written until the
-        answer to a GET has proven that the store understands it. Raises Unsupported if it does not."""
+        response to a GET has proven that the store understands it. Raises Unsupported if it does not."""
         if self._knows_retention is None:
             with suppress(Forbidden):
                 self.retention(version.key, version.id)
-        if self._knows_retention is None:  # the version is gone, or we lack the right
+        if self._knows_retention is None:  # the version is gone, or we lack the permission
             return False
         if not self._knows_retention:
             raise Unsupported(
@@ -470,67 +469,67 @@ class S3Store:
         body, query = retention_document(retention), {"retention": "", "versionId": version.id}
         headers = _of_document(body) | ({"x-amz-bypass-governance-retention": "true"} if bypasses else {})
 
-        def ask() -> bool:
-            with self._http.send("PUT", self._root + version.key, query, body, headers) as answer:
-                if answer.status not in (200, 204):
-                    problem = refusal_of(answer)
+        def request() -> bool:
+            with self._http.send("PUT", self._root + version.key, query, body, headers) as response:
+                if response.status not in (200, 204):
+                    problem = refusal_of(response)
                     if problem.refusal in (LOCKED, NO_RIGHT, UNKNOWN) or problem.code in ABSENT:
                         return False
                     raise problem
-                if answer.read(ERROR_BODY_BYTES).strip():  # a proxy may return 200 for anything
+                if response.read(ERROR_BODY_BYTES).strip():  # a proxy may return 200 for anything
                     raise S3Problem.retryable("the response does not come from an S3 server")
                 return True
 
-        return self._try("PUT retention of", version.key, ask)
+        return self._try("PUT retention of", version.key, request)
 
     def may_delete_versions(self, absent_key: str) -> bool:
-        """Ask by deleting a version of an object that does not exist: a store checks the right first."""
+        """Test the permission by deleting a version of a missing object: a store checks permissions first."""
 
-        def ask() -> bool:
-            with self._http.send("DELETE", self._root + absent_key, _of_version("null")) as answer:
-                if answer.status in (200, 204):
+        def request() -> bool:
+            with self._http.send("DELETE", self._root + absent_key, _of_version("null")) as response:
+                if response.status in (200, 204):
                     return True
-                problem = refusal_of(answer)
+                problem = refusal_of(response)
             if problem.refusal in (NO_RIGHT, UNKNOWN) or problem.code in ABSENT:
                 return problem.refusal is not NO_RIGHT
             raise problem
 
-        return self._try("DELETE a version of", absent_key, ask)
+        return self._try("DELETE a version of", absent_key, request)
 
     def is_unversioned(self) -> bool:
-        """True only if the store says that versioning was never turned on for the bucket."""
+        """Return True only if the store reports that versioning was never turned on for the bucket."""
 
-        def ask() -> bool:
-            with self._http.send("GET", "", {"versioning": ""}) as answer:
-                if answer.status == 200:
+        def request() -> bool:
+            with self._http.send("GET", "", {"versioning": ""}) as response:
+                if response.status == 200:
                     with suppress(S3Problem):  # any other document proves nothing
-                        return was_never_versioned(whole(answer))
+                        return was_never_versioned(whole(response))
                     return False
-                problem = refusal_of(answer)
+                problem = refusal_of(response)
             if problem.refusal in (NO_RIGHT, UNKNOWN) or problem.may_be_a_feature:
                 return False
             raise problem
 
-        return self._try("GET versioning of", "", ask)
+        return self._try("GET versioning of", "", request)
 
     def bucket_lock(self) -> BucketLock:
-        def ask() -> BucketLock:
-            with self._http.send("GET", "", {"object-lock": ""}) as answer:
-                if answer.status == 200:
-                    return bucket_lock_of(whole(answer))
-                problem = refusal_of(answer)
+        def request() -> BucketLock:
+            with self._http.send("GET", "", {"object-lock": ""}) as response:
+                if response.status == 200:
+                    return bucket_lock_of(whole(response))
+                problem = refusal_of(response)
             if problem.code in NOT_LOCKED or problem.may_be_a_feature:
                 return BucketLock(False)
             raise problem
 
         try:
-            return self._try("GET object lock of", "", ask)
+            return self._try("GET object lock of", "", request)
         except Unsupported:  # the store ignores `?object-lock`
             return BucketLock(False)
 
     def _try(self, verb: str, key: str, call: Callable[[], T], sent_bytes: int = 0) -> T:
-        """Call until it succeeds, and return the result. Raises the last problem as one of our exceptions. `call` MUST
-        be safe to repeat."""
+        """Return the result of `call`, which must be safe to repeat. Retry temporary failures, and renew refused keys.
+        Raises the last problem as a CinderbankError."""
         attempt, renewals = 1, 0
         while True:
             keys, region = None, self._http.region
@@ -556,7 +555,7 @@ class S3Store:
                 self._retries.pause(attempt)
                 attempt += 1
                 continue
-            # Some stores answer an expired token with AccessDenied.
+            # Some stores respond to an expired token with AccessDenied.
             is_about_keys = problem.refusal in (CREDENTIALS, NO_RIGHT) and renewals < MOST_RENEWALS
             if not (keys and is_about_keys and self._keys.renew(keys, is_certain=problem.refusal is CREDENTIALS)):
                 # No `from`: an exception of the HTTP client may hold what was sent.
@@ -569,31 +568,29 @@ def _of_version(version_id: str) -> dict[str, str]:
 
 
 def _of_document(body: bytes) -> dict[str, str]:
-    """S3 demands a checksum of each request with a document."""
+    """Return the headers for an XML body, for which S3 requires a checksum."""
     return {"Content-Type": "application/xml", **Checksum.MD5.headers(body)}
 
 
-def _is_there(answer: urllib3.BaseHTTPResponse) -> bool:
+def _is_there(response: urllib3.BaseHTTPResponse) -> bool:
     """For an error response to a GET: return True when the object exists, but ends before the requested range; False
     when the store itself says that it does not exist. Raises S3Problem for any other response."""
-    problem = refusal_of(answer)
-    if problem.status == 416 and (problem.code == "InvalidRange" or "Content-Range" in answer.headers):
+    problem = refusal_of(response)
+    if problem.status == 416 and (problem.code == "InvalidRange" or "Content-Range" in response.headers):
         return True
     if problem.status == 404 and problem.code in ABSENT:
         return False
     raise problem
 
 
-def _object_length(answer: urllib3.BaseHTTPResponse) -> int | None:
-    """Return the length of the body; None when the store does not state it, and the body marks its own end.
-
-    Raises S3Problem when the response is not an S3 object: the page of a proxy has no ETag.
-    """
-    if "ETag" not in answer.headers:
+def _object_length(response: urllib3.BaseHTTPResponse) -> int | None:
+    """Return the length of the body; None when the store does not state it, and the body marks its own end. Raises
+    S3Problem when the response is not an S3 object: the page of a proxy has no ETag."""
+    if "ETag" not in response.headers:
         raise S3Problem.retryable("the response does not come from an S3 server: an object without an ETag")
-    length = answer.headers.get("Content-Length", "")
-    if length.isdecimal() and "Content-Encoding" not in answer.headers:
+    length = response.headers.get("Content-Length", "")
+    if length.isdecimal() and "Content-Encoding" not in response.headers:
         return int(length)
-    if "chunked" not in answer.headers.get("Transfer-Encoding", "") and not length:
+    if "chunked" not in response.headers.get("Transfer-Encoding", "") and not length:
         raise S3Problem.retryable("the response does not say where it ends")
     return None

@@ -1,6 +1,6 @@
 """Finds the user's S3 keys and store where the clients of AWS and MinIO keep them, and reads s3://BUCKET/PREFIX.
 
-Variables come first, then ~/.aws/credentials and ~/.aws/config. No metadata service is asked, and no program is run.
+Variables come first, then ~/.aws/credentials and ~/.aws/config. No metadata service is queried, and no program is run.
 A web identity is only named here. The operator never uses this module: its own identity must not serve tenants.
 """
 
@@ -39,7 +39,7 @@ _UNSUPPORTED = ("credential_process", "role_arn", "sso_session", "sso_start_url"
 
 
 def usual_keys() -> S3Credentials | None:
-    """Returns None if there are none. Raises InvalidSpec, OSError."""
+    """Return the keys in the environment or the AWS profile, if any. Raises InvalidSpec, OSError."""
     for provider, pair in zip((EnvAWSProvider(), EnvMinioProvider()), _PAIRS, strict=False):
         with suppress(ValueError):
             found = provider.retrieve()
@@ -62,22 +62,22 @@ def usual_keys() -> S3Credentials | None:
 
 
 def unusable_keys() -> str:
-    """Returns sentences for the end of a message: what the usual places have instead of complete keys. Empty if they have
-    nothing. It names settings, and never their values. Raises InvalidSpec, OSError."""
+    """Return the end of a message that explains which variables or profile settings are incomplete, if any. It names
+    settings, and never their values. Raises InvalidSpec, OSError."""
     profile = Profile.read()
-    found = [
+    notes = [
         f"{one} is set, but {other} is {'empty' if other in os.environ else 'not'}"
         for pair in _PAIRS
         for one, other in (pair, pair[::-1])
         if variable(one) and not variable(other)
     ]
-    if (named := variable("AWS_SHARED_CREDENTIALS_FILE")) and not os.path.exists(profile.credentials.path):
-        found.append(f"AWS_SHARED_CREDENTIALS_FILE names {named[:200]}, which does not exist")
+    if (configured := variable("AWS_SHARED_CREDENTIALS_FILE")) and not os.path.exists(profile.credentials.path):
+        notes.append(f"AWS_SHARED_CREDENTIALS_FILE names {configured[:200]}, which does not exist")
     elif os.path.exists(profile.credentials.path) and not profile.credentials.sections:
-        found.append(f"The file {profile.credentials.path} is empty")
-    found += _faults(profile.credentials, profile.name, is_for_keys=True)
-    found += _faults(profile.config, profile.name, is_for_keys=False)
-    return "".join(f". {each}" for each in found)
+        notes.append(f"The file {profile.credentials.path} is empty")
+    notes += _faults(profile.credentials, profile.name, is_for_keys=True)
+    notes += _faults(profile.config, profile.name, is_for_keys=False)
+    return "".join(f". {each}" for each in notes)
 
 
 def _faults(file: ProfileFile, name: str, *, is_for_keys: bool) -> Iterator[str]:
@@ -98,14 +98,14 @@ def _faults(file: ProfileFile, name: str, *, is_for_keys: bool) -> Iterator[str]
 
 
 def usual_identity(store: str, region: str = "") -> WebIdentity | None:
-    """Returns the web identity of the variables, for the store at this URL; None if they name none. Raises InvalidSpec."""
+    """Return the environment's web identity, if any, for the store at this URL. Raises InvalidSpec."""
     role, token_file = variable("AWS_ROLE_ARN"), variable("AWS_WEB_IDENTITY_TOKEN_FILE")
     return own_identity(role, Path(token_file), "", store, region) if role and token_file else None
 
 
 def own_identity(role_arn: str, token_file: Path, sts_endpoint: str, store: str, region: str = "") -> WebIdentity:
-    """Returns a web identity of the user. Without `sts_endpoint` it is the configured one, or for a store of AWS that of
-    its region. No other is guessed, as it gets the token. Raises InvalidSpec, OSError."""
+    """Return a web identity of the user. Without `sts_endpoint`, use the configured STS, or the regional one for a
+    store at AWS. No other STS is guessed, because it receives the token. Raises InvalidSpec, OSError."""
     endpoint = sts_endpoint or _usual_sts(store, region)
     if not endpoint:
         raise InvalidSpec(
@@ -120,9 +120,9 @@ def own_identity(role_arn: str, token_file: Path, sts_endpoint: str, store: str,
 def _usual_sts(store: str, region: str) -> str:
     profile = Profile.read()
     # A profile that describes another store must not get the token.
-    is_of_store = _host(profile.settings.get("endpoint_url", "")) == _host(store)
-    if named := profile.endpoint("sts", takes_general=is_of_store):
-        return named
+    is_same_store = _host(profile.settings.get("endpoint_url", "")) == _host(store)
+    if configured := profile.endpoint("sts", takes_general=is_same_store):
+        return configured
     if (aws := s3_host(_host(store))) is None:
         return ""
     if not re.fullmatch(REGION, region := aws.region or region or _region(profile)):
@@ -141,18 +141,18 @@ def _host(url: str) -> str:
 
 
 def key_in_file(content: bytes, where: str) -> str:
-    """Returns the one key that a file holds. Raises InvalidSpec, which shows none of the content."""
+    """Return the one key that a file holds. Raises InvalidSpec, which shows none of the content."""
     key = text_of(content, where).strip()
     if "\n" in key or key.startswith("aws_"):
-        is_of_aws = "aws_access_key_id" in key.lower()
-        way_out = "name it in AWS_SHARED_CREDENTIALS_FILE instead" if is_of_aws else "it must have only the key"
-        what = "an AWS credentials file" if is_of_aws else "a text of several lines"
-        raise InvalidSpec(f"{where} is {what}; {way_out}", reason="CredentialsMissing")
+        is_aws_file = "aws_access_key_id" in key.lower()
+        remedy = "name it in AWS_SHARED_CREDENTIALS_FILE instead" if is_aws_file else "it must have only the key"
+        kind = "an AWS credentials file" if is_aws_file else "a text of several lines"
+        raise InvalidSpec(f"{where} is {kind}; {remedy}", reason="CredentialsMissing")
     return key
 
 
 class Store(NamedTuple):
-    """Empty where nothing is set."""
+    """The S3 settings in the user's environment and AWS profile. A field is empty if it is not set."""
 
     endpoint: str
     region: str
@@ -160,14 +160,14 @@ class Store(NamedTuple):
 
 
 def usual_store() -> Store:
-    """Returns what the variables and the profile say. Raises InvalidSpec, OSError."""
+    """Read the settings from the environment and the AWS profile. Raises InvalidSpec, OSError."""
     profile = Profile.read()
     ca_file = variable("AWS_CA_BUNDLE") or profile.settings.get("ca_bundle", "")
     return Store(profile.endpoint("s3"), _region(profile), ca_file)
 
 
 def aws_endpoint(region: str) -> str:
-    """Returns the endpoint of Amazon S3 that the variables and the profile ask for. Raises InvalidSpec, OSError."""
+    """Return the endpoint of Amazon S3 that the variables and the profile select. Raises InvalidSpec, OSError."""
     profile = Profile.read()
     is_fips = profile.is_on("use_fips_endpoint")
     is_dualstack = profile.is_on("use_dualstack_endpoint") or profile.is_on("s3.use_dualstack_endpoint")
@@ -177,9 +177,9 @@ def aws_endpoint(region: str) -> str:
 
 
 def split_url(url: str) -> tuple[str, str, list[tuple[str, str]]]:
-    """Returns bucket, prefix and query of s3://BUCKET/PREFIX?NAME=VALUE. Raises InvalidSpec."""
-    place, _, query = url[len(SCHEME) :].partition("?")
-    bucket, _, prefix = place.partition("/")
+    """Return bucket, prefix and query of s3://BUCKET/PREFIX?NAME=VALUE. Raises InvalidSpec."""
+    path, _, query = url[len(SCHEME) :].partition("?")
+    bucket, _, prefix = path.partition("/")
     if "@" in bucket or (":" in bucket and "@" in prefix):
         raise InvalidSpec(f"an s3:// URL must not contain credentials; {PLACES}")
     if not bucket:

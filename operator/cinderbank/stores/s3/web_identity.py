@@ -1,7 +1,7 @@
 """Exchanges a token in a file for temporary S3 keys (AssumeRoleWithWebIdentity), and renews them before they expire.
 
-minio's provider makes the request and reads the answer. It is sent through our pool, only to the named endpoint, and with
-the token in the body: proxies write URLs into their logs. No message has the token, or a text of the server.
+minio's provider makes the request and reads the response. It is sent through our pool, only to the named endpoint, and
+with the token in the body: proxies write URLs into their logs. No message has the token, or a text of the server.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ SESSION_SECONDS = 3600
 RETRY_SECONDS = 30.0
 """The least time between two renewals of keys that still work."""
 MOST_BYTES = 64 << 10
-"""Of a token, and of an answer."""
+"""For a token file, and for a response of the STS."""
 _PASSING = ("IDPCommunicationError",)
 
 
@@ -48,11 +48,11 @@ class WebIdentity:
     session_name: str = "cinderbank"
     """Appears in the audit log of the store."""
     trusts_as_store: bool = False
-    """True: the certificate of the STS is checked as that of the store. Never where the store is chosen by somebody who
-    does not own the token."""
+    """Whether the store's TLS settings also apply to the STS. Never set it if the store is chosen by somebody who does
+    not own the token."""
 
     def __post_init__(self) -> None:
-        """Raises InvalidSpec, without the value: it may be a misplaced secret."""
+        """Raise InvalidSpec for an invalid field, without its value, which may be a misplaced secret."""
         if not re.fullmatch(ROLE_PATTERN, self.role_arn):
             raise InvalidSpec("web identity: the role must be an ARN, such as arn:aws:iam::123456789012:role/backups")
         if not re.fullmatch(ENDPOINT_PATTERN, self.sts_endpoint):
@@ -60,15 +60,15 @@ class WebIdentity:
 
     @property
     def source(self) -> str:
-        """For messages."""
+        """The origin of the keys, for messages."""
         return f"role {self.role_arn}"
 
 
 class AssumedKeys:
-    """`credential_renewal.Keys` of a role. They are renewed after half of their life; while that fails, they serve to its end."""
+    """A `KeyProvider` for a role. Keys are renewed at half their lifetime, and used to its end if that fails."""
 
     def __init__(self, identity: WebIdentity, store: S3Location, clock: Callable[[], float] = time.time) -> None:
-        """Sends no request. Raises InvalidSpec as `connections` does."""
+        """Sends no request. Raises InvalidSpec as `create_pool` does."""
         self._identity = identity
         self._clock = clock
         sts = S3Location(identity.sts_endpoint, "")
@@ -91,8 +91,8 @@ class AssumedKeys:
                 self._renews_at = self._clock() + RETRY_SECONDS
                 return self._exchange()
             except (S3Problem, CinderbankError) as error:
-                why = error.text if isinstance(error, S3Problem) else error.message
-                log.warning("the credentials of %s are not renewed yet: %s", self._identity.source, why)
+                reason = error.text if isinstance(error, S3Problem) else error.message
+                log.warning("the credentials of %s are not renewed yet: %s", self._identity.source, reason)
             finally:
                 self._lock.release()
         return keys
@@ -116,7 +116,7 @@ class AssumedKeys:
 
     def _exchange(self) -> S3Credentials:
         identity, token = self._identity, self._token()
-        # A new provider each time: one keeps its keys until 10 seconds before their end.
+        # Use a new provider each time, because a provider caches its keys until 10 seconds before they expire.
         provider = WebIdentityProvider(
             jwt_provider_func=lambda: {"access_token": token},
             sts_endpoint=identity.sts_endpoint,
@@ -131,10 +131,10 @@ class AssumedKeys:
         except (ValueError, ParseError, InvalidSpec):
             raise S3Problem.retryable(f"the response of the STS {identity.sts_endpoint} has no credentials") from None
         now = self._clock()
-        life = found.expiration.replace(tzinfo=UTC).timestamp() - now if found.expiration else SESSION_SECONDS
+        lifetime = found.expiration.replace(tzinfo=UTC).timestamp() - now if found.expiration else SESSION_SECONDS
         # With a wrong clock here, new keys may look expired. The store decides that.
-        life = min(max(life, 2 * RETRY_SECONDS), SESSION_SECONDS)
-        self._keys, self._renews_at, self._expires_at = keys, now + life / 2, now + life
+        lifetime = min(max(lifetime, 2 * RETRY_SECONDS), SESSION_SECONDS)
+        self._keys, self._renews_at, self._expires_at = keys, now + lifetime / 2, now + lifetime
         return keys
 
     def _token(self) -> str:
@@ -142,18 +142,18 @@ class AssumedKeys:
         try:
             token = read_text(Path(path), MOST_BYTES).strip()
         except OSError as error:
-            why = f"cannot be read: {error.strerror}"
+            reason = f"cannot be read: {error.strerror}"
         except InvalidSpec:
-            why = "is not a short text"
+            reason = "is not a short text"
         else:
             if token and not re.search(r"\s", token):
                 return token
-            why = "must have one token, and nothing else"
-        raise _refused(f"the token file {path} for {self._identity.source} {why}")
+            reason = "must have one token, and nothing else"
+        raise _refused(f"the token file {path} for {self._identity.source} {reason}")
 
 
 class _AsForm(urllib3.PoolManager):
-    """What the provider takes for its pool. It raises S3Problem or AuthRefused in place of an error response."""
+    """Sends the query of minio's provider as a form body. Raises S3Problem or AuthRefused for an error response."""
 
     def __init__(self, pool: urllib3.PoolManager, identity: WebIdentity) -> None:
         super().__init__()
@@ -166,8 +166,8 @@ class _AsForm(urllib3.PoolManager):
         try:
             with self._pool.urlopen(
                 method, endpoint, body=form, headers=headers, redirect=False, preload_content=False
-            ) as answer:
-                status, body = answer.status, answer.read(MOST_BYTES)
+            ) as response:
+                status, body = response.status, response.read(MOST_BYTES)
         except (urllib3.exceptions.HTTPError, OSError) as error:
             problem = problem_of_exception(error)
             assert problem is not None

@@ -25,74 +25,71 @@ objects; a page of 1000 keys has some 25,000."""
 
 
 def page_of(body: bytes) -> tuple[list[Listed], dict[str, str]]:
-    """Parse one page of a listing. Returns its rows, and the query for the next page (empty at the end). Keys include
-    the bank's prefix.
-
-    Raises S3Problem for anything but a complete ListBucketResult: it must not look like the end.
-    """
+    """Return a listing page's rows, whose keys include the bank's prefix, and the query for the next page (empty at the
+    end). Anything but a complete ListBucketResult raises S3Problem, so that it cannot look like the end."""
     root = root_of(body, "ListBucketResult")
-    name, rows = _names_in(root), []
+    key_of, rows = _names_in(root), []
     for each in root.iterfind("{*}Contents"):
-        key, moment = name(each, "Key"), _moment(each, "LastModified")
-        is_folder = key.endswith("/")  # what some tools put for an empty one
+        key, moment = key_of(each, "Key"), _moment(each, "LastModified")
+        is_folder = key.endswith("/")  # some tools store such an object for an empty folder
         rows.append(Listed(key, _size_bytes(each), is_folder, moment, text_of(each, "StorageClass").upper()))
     for each in root.iterfind("{*}CommonPrefixes"):
-        rows.append(Listed(name(each, "Prefix"), is_prefix=True))
+        rows.append(Listed(key_of(each, "Prefix"), is_prefix=True))
     if not _is_truncated(root):
         return rows, {}
     token = text_of(root, "NextContinuationToken")
     if not token and rows and root.find("{*}Marker") is not None:
         # The store knows only version 1 of this request.
-        return rows, {"marker": name(root, "NextMarker") or max(row.key for row in rows)}
+        return rows, {"marker": key_of(root, "NextMarker") or max(row.key for row in rows)}
     if not token:
         raise S3Problem.retryable("the listing is not complete and does not say where it continues")
     return rows, {"continuation-token": token}
 
 
 def versions_page_of(body: bytes, moves_times: bool = False) -> tuple[list[Version], dict[str, str]]:
-    """As `page_of`, for a listing of versions: by key, and those of one key newest first. `moves_times` says that the
-    store changes the time of a version when it extends its lock."""
+    """Parse a page of versions like `parse_page`. Rows are ordered by key, then newest first. `moves_times` means that
+    the store changes the time of a version when it extends its lock."""
     root = root_of(body, "ListVersionsResult")
-    name, rows, latest = _names_in(root), [], set()
+    key_of, rows, latest = _names_in(root), [], set()
     for each in root:
         if (kind := each.tag.rpartition("}")[2]) not in ("Version", "DeleteMarker"):
             continue
-        key, version_id, moment = name(each, "Key"), text_of(each, "VersionId") or "null", _moment(each, "LastModified")
-        if moment is None:
+        key, version_id, time = key_of(each, "Key"), text_of(each, "VersionId") or "null", _moment(each, "LastModified")
+        if time is None:
             raise S3Problem.retryable("the listing has a version without a time")
         if kind == "DeleteMarker":
-            rows.append(Version(key, version_id, moment, is_marker=True))
+            rows.append(Version(key, version_id, time, is_marker=True))
         else:
             etag, storage_class = text_of(each, "ETag"), text_of(each, "StorageClass").upper()
-            rows.append(Version(key, version_id, moment, False, _size_bytes(each), etag, storage_class))
+            rows.append(Version(key, version_id, time, False, _size_bytes(each), etag, storage_class))
         if text_of(each, "IsLatest").lower() == "true":
             latest.add(rows[-1])
     rows = _newest_first(rows, latest, moves_times)
     if not _is_truncated(root):
         return rows, {}
-    key, version_id = name(root, "NextKeyMarker"), text_of(root, "NextVersionIdMarker")
+    key, version_id = key_of(root, "NextKeyMarker"), text_of(root, "NextVersionIdMarker")
     if not key:
         raise S3Problem.retryable("the listing is not complete and does not say where it continues")
     return rows, {"key-marker": key, **({"version-id-marker": version_id} if version_id else {})}
 
 
 def _newest_first(rows: list[Version], latest: set[Version], moves_times: bool) -> list[Version]:
-    """S3 promises that versions come newest first, but not how delete markers mix with them. Times alone cannot give the
-    order: some stores round them to seconds, and some change them. So they decide only what the document leaves open, or
-    where IsLatest contradicts it."""
+    """Order the rows by key, then newest first. S3 promises that for versions, but not how delete markers mix with
+    them. Some stores round times to seconds, and some change them. So times decide only where the document leaves the
+    order open, or where IsLatest contradicts it."""
 
-    def is_ordered(some: list[Version]) -> bool:
-        return all(a.key < b.key or (a.key == b.key and b not in latest) for a, b in pairwise(some))
+    def is_ordered(subset: list[Version]) -> bool:
+        return all(a.key < b.key or (a.key == b.key and b not in latest) for a, b in pairwise(subset))
 
-    are_apart = sum(a.is_marker != b.is_marker for a, b in pairwise(rows)) == 1
-    if is_ordered(rows) and (moves_times or not are_apart):
+    are_separate = sum(a.is_marker != b.is_marker for a, b in pairwise(rows)) == 1
+    if is_ordered(rows) and (moves_times or not are_separate):
         return rows
     markers, versions = ([row for row in rows if row.is_marker is kind] for kind in (True, False))
 
     def rank(row: Version) -> tuple[str, bool, float]:
         return row.key, row not in latest, -row.last_modified.timestamp()
 
-    if are_apart and is_ordered(markers) and is_ordered(versions):
+    if are_separate and is_ordered(markers) and is_ordered(versions):
         return list(heapq.merge(markers, versions, key=rank))
     return sorted(rows, key=rank)
 
@@ -140,9 +137,9 @@ def _moment(element: ElementTree.Element, tag: str) -> datetime | None:
 
 
 def _is_truncated(root: ElementTree.Element) -> bool:
-    if (said := text_of(root, "IsTruncated").lower()) not in ("true", "false"):
+    if (value := text_of(root, "IsTruncated").lower()) not in ("true", "false"):
         raise S3Problem.retryable("the listing does not say whether it is complete")
-    return said == "true"
+    return value == "true"
 
 
 OUT_OF_MEMORY = expat.errors.codes[expat.errors.XML_ERROR_NO_MEMORY]
@@ -159,7 +156,7 @@ def root_of(body: bytes, name: str) -> ElementTree.Element:
             raise MemoryError from error
         root = None
     found = "" if root is None else root.tag.rpartition("}")[2]
-    if found == "ListBucketResult" != name:  # what remains of a request to a bucket when its subresource is ignored
+    if found == "ListBucketResult" != name:  # a store that ignores the subresource of a request lists the bucket
         raise S3Problem(NO_FEATURE, f"{NO_FEATURE.says}: it answers with a list of objects; {NO_FEATURE.way_out}")
     if root is None or found != name:
         raise S3Problem.retryable(f"the response does not come from an S3 server: no complete {name}")

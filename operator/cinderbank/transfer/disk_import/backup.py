@@ -1,4 +1,4 @@
-"""Stores a disk that is no Cinder volume as an ordinary backup: all steps of `bank.data.commit`, in one process."""
+"""Stores a disk from outside Cinder as an ordinary backup: all steps of `bank.data.commit`, in one process."""
 
 from __future__ import annotations
 
@@ -31,13 +31,11 @@ from cinderbank.transfer.transport.device import device_limits
 log = logging.getLogger(__name__)
 
 _NAMESPACE = UUID("b1f0c7a4-52d3-4e8b-9a66-0d7c3e5f2a19")
-"""Of the ids of imported volumes. With another one, no import would continue those of an earlier release."""
+"""The UUID namespace of imported volumes. If it changed, imports would not continue those of earlier releases."""
 
 
 @dataclass(frozen=True, slots=True)
 class Import:
-    """What the user says about a disk."""
-
     owner: str
     name: str
     description: str = ""
@@ -48,18 +46,18 @@ class Import:
 
     @property
     def volume_id(self) -> VolumeId:
-        """The same for the same owner and name. It has version 5, so it is never that of a Cinder volume."""
+        """An ID derived from the owner and name. As a version 5 UUID, it never equals the ID of a Cinder volume."""
         return VolumeId(str(uuid5(uuid5(_NAMESPACE, self.owner), self.name)))
 
 
-def run_import(asked: Import, disk: LocalDisk, bank: StoredBank, backup_id: BackupId, meter: ProgressMeter) -> Manifest:
+def run_import(spec: Import, disk: LocalDisk, bank: StoredBank, backup_id: BackupId, meter: ProgressMeter) -> Manifest:
     """Write and commit the backup, and return its manifest. After any failure or interruption before the commit, what
     was written is discarded. Raises what the disk and the bank raise."""
-    key = SealKey(bank.site, backup_id, asked.volume_id)
+    key = SealKey(bank.site, backup_id, spec.volume_id)
     try:
-        bank.open_session(*key, incremental=asked.is_incremental)
+        bank.open_session(*key, incremental=spec.is_incremental)
         with heartbeats(partial(bank.heartbeat, backup_id)):
-            manifest = _write(_description(asked, disk.size_bytes, key, bank), disk, bank, meter)
+            manifest = _write(_description(spec, disk.size_bytes, key, bank), disk, bank, meter)
         sweep_journal(bank.store, key.session)
         bank.seal(*key)
     except BaseException:
@@ -68,18 +66,18 @@ def run_import(asked: Import, disk: LocalDisk, bank: StoredBank, backup_id: Back
     return manifest
 
 
-def _write(about: BackupDescription, disk: LocalDisk, bank: StoredBank, meter: ProgressMeter) -> Manifest:
-    geometry = geometry_for(Geometry(about.size_bytes), has_patches=bank.has_patches)
-    intent = state.read_intent(bank.store, about.site, about.backup_id)
-    source, limits = (about.volume_id, None, None), device_limits(geometry.chunk_bytes)
-    attempt = Attempt(bank, about, source, 1, intent, geometry, bank.writing_keys(), meter, limits, None)
-    first = bytearray()
-    attempt.store(cut(keep_first(disk.extents, first), geometry))
-    return attempt.finish(SourceHash(), None, None, format_of_content(first))
+def _write(backup: BackupDescription, disk: LocalDisk, bank: StoredBank, meter: ProgressMeter) -> Manifest:
+    geometry = geometry_for(Geometry(backup.size_bytes), has_patches=bank.has_patches)
+    intent = state.read_intent(bank.store, backup.site, backup.backup_id)
+    source, limits = (backup.volume_id, None, None), device_limits(geometry.chunk_bytes)
+    attempt = Attempt(bank, backup, source, 1, intent, geometry, bank.writing_keys(), meter, limits, None)
+    head = bytearray()
+    attempt.store(cut(keep_first(disk.extents, head), geometry))
+    return attempt.finish(SourceHash(), None, None, format_of_content(head))
 
 
 def _close_session(bank: StoredBank, key: SealKey) -> None:
-    """Discard the session, or complete its commit if it has a seal already."""
+    """Discard the session, or complete its commit if it already has a commit record. Bank errors are only logged."""
     try:
         if state.is_sealed_ok(bank.store, key):
             bank.seal(*key)
@@ -91,23 +89,23 @@ def _close_session(bank: StoredBank, key: SealKey) -> None:
         log.warning("session %s is left to `cinderbank bank gc --run`: %s", key.backup_id, error.message)
 
 
-def _description(asked: Import, size_bytes: int, key: SealKey, bank: StoredBank) -> BackupDescription:
+def _description(spec: Import, size_bytes: int, key: SealKey, bank: StoredBank) -> BackupDescription:
     return BackupDescription(
         backup_id=key.backup_id,
         volume_id=key.volume_id,
         site=key.site,
         size_bytes=size_bytes,
         backup_name=f"import-{key.backup_id.lower()}",
-        description=asked.description,
+        description=spec.description,
         snapshot_at=bank.now(),
         content_hash="",  # computed when the index is complete
-        volume_name=asked.name,
+        volume_name=spec.name,
         volume_description="",
         volume_type="",
         availability_zone="",
-        bootable=asked.bootable,
+        bootable=spec.bootable,
         volume_metadata={},
-        image_metadata=dict(asked.image_properties),
-        tags={**asked.tags, IMPORTER_TAG: asked.owner},
+        image_metadata=dict(spec.image_properties),
+        tags={**spec.tags, IMPORTER_TAG: spec.owner},
         stored_bytes=0,
     )

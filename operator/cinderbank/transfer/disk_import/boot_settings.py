@@ -20,20 +20,20 @@ def last_import(bank: StoredBank, volume_id: VolumeId) -> Described | Unreadable
     return next((found for key in reversed(keys) if (found := catalog.look(key)) is not None), None)
 
 
-def inherit_boot_settings(asked: Import, last: BackupDescription) -> Import:
-    """Add the bootable flag and each image property that the user has not given."""
-    properties = {**last.image_metadata, **asked.image_properties}
-    return replace(asked, bootable=asked.bootable or last.bootable, image_properties=properties)
+def inherit_boot_settings(spec: Import, last: BackupDescription) -> Import:
+    """Return `spec` with the bootable flag and image properties of `last` as defaults."""
+    properties = {**last.image_metadata, **spec.image_properties}
+    return replace(spec, bootable=spec.bootable or last.bootable, image_properties=properties)
 
 
-def boot_warnings(asked: Import, disk: LocalDisk) -> list[str]:
-    """Say why a server may not boot from the restored volume."""
+def boot_warnings(spec: Import, disk: LocalDisk) -> list[str]:
+    """Return the reasons why a server may not boot from the restored volume."""
     warnings = []
-    if disk.may_need_uefi and not asked.image_properties.get("hw_firmware_type"):
+    if disk.may_need_uefi and not spec.image_properties.get("hw_firmware_type"):
         warnings.append(
             "the disk has an EFI system partition, but no firmware type is given, and servers use BIOS by default. Add"
             " --image-property hw_firmware_type=uefi, or hw_firmware_type=bios if the guest boots that way"
         )
-    if disk.is_partition and asked.bootable:
+    if disk.is_partition and spec.bootable:
         warnings.append("the device is a partition, so it probably has no boot loader. Import the whole disk")
     return warnings

@@ -16,7 +16,7 @@ from cinderbank.transfer.disk_import.descriptions import description_kind
 
 RAW = "raw"
 HEAD_BYTES = 64 << 10
-"""All signatures are within so many bytes of the start, except that of a fixed VHD."""
+"""All signatures are within this many bytes of the start, except that of a fixed VHD."""
 VHD_FOOTER_BYTES = 512
 
 Read = Callable[[int, int], bytes]
@@ -51,7 +51,7 @@ _UNREADABLE = (
 
 def format_of_content(head: bytes | bytearray) -> str | None:
     """Return `BackupDescription.content_format` for a disk that starts with these bytes. Unlike the inspectors of
-    oslo.utils, whose names it uses, it adds nothing to the start of the command."""
+    oslo.utils, whose names it uses, it does not slow down the command's startup."""
     signatures = {**_CONTAINERS, "qed": _QED, "luks": rb"LUKS\xba\xbe"}
     return next((each for each, signature in signatures.items() if re.match(signature, head, re.DOTALL)), None)
 
@@ -63,10 +63,10 @@ def require_format(
     tail: bytes = b"",
     *,
     is_stream: bool = False,
-    doubts: Sequence[str] = (),
+    warnings: Sequence[str] = (),
 ) -> None:
     """Raise InvalidSpec (ImageFormatUnclear) unless the input `name` may be read as the user has `stated`, or as raw if
-    that is None. `head` and `tail` are its first HEAD_BYTES and its last VHD_FOOTER_BYTES. `doubts` say why the file
+    that is None. `head` and `tail` are its first HEAD_BYTES and its last VHD_FOOTER_BYTES. `warnings` say why the file
     may not be the whole, current disk, and come before any advice to import it."""
     if stated == RAW:
         return
@@ -74,30 +74,30 @@ def require_format(
     found += ["vhd"] * tail.startswith(b"conectix")
     if stated in found:
         return
-    first = "save it as a file, and " if is_stream else ""
-    seen = [(f"a {each} image", f"{first}give --format {each} to import the disk in it") for each in found]
-    seen += [(what, remedy) for signature, what, remedy in _UNREADABLE if re.match(signature, head, re.DOTALL)]
+    save_first = "save it as a file, and " if is_stream else ""
+    matches = [(f"a {each} image", f"{save_first}give --format {each} to import the disk in it") for each in found]
+    matches += [(label, remedy) for signature, label, remedy in _UNREADABLE if re.match(signature, head, re.DOTALL)]
     if kind := description_kind(head):
-        seen.append((kind, "it is not a disk, so import each disk image that it names"))
-    if seen or stated:
-        what, remedy = seen[0] if seen else ("a raw disk", "leave out --format")
-        problem = f"{name} looks like {what}" + (f", not like a {stated} image" if stated else "")
-        if doubts:
+        matches.append((kind, "it is not a disk, so import each disk image that it names"))
+    if matches or stated:
+        label, remedy = matches[0] if matches else ("a raw disk", "leave out --format")
+        problem = f"{name} looks like {label}" + (f", not like a {stated} image" if stated else "")
+        if warnings:
             # A template has overlays too, so its user still needs to learn how to read it.
-            anyway = [f"If this file alone is the whole disk that you want, {remedy}"] if seen else []
-            message = ". ".join([problem, *doubts, *anyway])
+            anyway = [f"If this file alone is the whole disk that you want, {remedy}"] if matches else []
+            message = ". ".join([problem, *warnings, *anyway])
         else:
             message = f"{problem}; {remedy}. With --format raw its bytes are imported as they are"
         raise InvalidSpec(message, reason="ImageFormatUnclear")
 
 
-def require_self_contained(name: str, disk_format: str, read: Read, doubts: Sequence[str] = ()) -> None:
-    """Raise InvalidSpec (ImageNotSelfContained) if the disk in this container cannot be read from it alone. `doubts`
+def require_self_contained(name: str, disk_format: str, read: Read, warnings: Sequence[str] = ()) -> None:
+    """Raise InvalidSpec (ImageNotSelfContained) if the disk in this container cannot be read from it alone. `warnings`
     replace the usual remedy, which assumes that the file represents the whole, current disk."""
     check = {"qcow2": _qcow2, "vmdk": _vmdk, "vhdx": _vhdx, "vhd": _vhd, "vdi": _vdi}[disk_format]
     if refusal := check(read):
         problem, remedy = refusal
-        raise InvalidSpec(f"{name} {problem}. {'. '.join(doubts) or remedy}", reason="ImageNotSelfContained")
+        raise InvalidSpec(f"{name} {problem}. {'. '.join(warnings) or remedy}", reason="ImageNotSelfContained")
 
 
 _Refusal = tuple[str, str] | None
@@ -185,24 +185,25 @@ _VHDX_FILE_PARAMETERS = UUID("caa16737-fa36-4d43-b3b6-33f0aa44e76b").bytes_le
 
 
 def _vhdx(read: Read) -> _Refusal:
-    """qemu never opens the parent of a VHDX, but its refusal does not say why. It also reports damaged tables."""
+    """Refuse a differencing VHDX. qemu would too, but without saying why. qemu itself reports damaged tables."""
 
-    def values(table_at: int, header_bytes: int, wanted: bytes) -> list[bytes]:
+    def find_entries(table_at: int, header_bytes: int, guid: bytes) -> list[bytes]:
         table = read(table_at, 64 << 10)
-        return [table[at + 16 : at + 32] for at in range(header_bytes, len(table), 32) if table[at : at + 16] == wanted]
+        return [table[at + 16 : at + 32] for at in range(header_bytes, len(table), 32) if table[at : at + 16] == guid]
 
-    for region in values(192 << 10, 16, _VHDX_METADATA)[:1]:
+    for region in find_entries(192 << 10, 16, _VHDX_METADATA)[:1]:
         metadata_at = _little(region[:8])
-        for item in values(metadata_at, 32, _VHDX_FILE_PARAMETERS):
+        for item in find_entries(metadata_at, 32, _VHDX_FILE_PARAMETERS):
             if _little(read(metadata_at + _little(item[:4]) + 4, 4)) & 0b10:
                 return _MERGE
     return None
 
 
 def _vhd(read: Read) -> _Refusal:
-    """qemu would read a differencing VHD as a dynamic one, with zeros in place of the parent's data."""
+    """Refuse a differencing VHD, which qemu would read as a dynamic one, with zeros in place of the parent's data."""
     return _MERGE if read(0, 8) == b"conectix" and int.from_bytes(read(60, 4)) not in (2, 3) else None
 
 
 def _vdi(read: Read) -> _Refusal:
+    """Refuse a VDI that is neither dynamic (type 1) nor fixed (type 2), because it needs a parent."""
     return _MERGE if _little(read(76, 4)) not in (1, 2) else None

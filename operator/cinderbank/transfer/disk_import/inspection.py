@@ -28,8 +28,8 @@ class Inspection(NamedTuple):
 
 
 def inspect_disk(name: str, size_bytes: int, read: Read, sector_bytes: int, *, is_format_stated: bool) -> Inspection:
-    """Raises InvalidSpec for a disk that is empty or too large. Unless the user has stated the format, it also refuses
-    one that an intact GPT proves to be incomplete (ImageIncomplete). Every other doubt is a warning."""
+    """Return warnings about a disk, and whether it may need UEFI. Raises InvalidSpec if it is empty or too large, or if
+    the user has stated no format and an intact GPT proves that the disk is incomplete (ImageIncomplete)."""
     if not size_bytes:
         raise InvalidSpec(f"{name} is empty; there is nothing to import")
     if size_bytes > MAX_DISK_BYTES:

@@ -40,7 +40,7 @@ _BLKSSZGET = 0x1268
 class LocalDisk(NamedTuple):
     size_bytes: int
     extents: Iterator[Extent]
-    """Raises OSError, DataCorrupt (ImageUnreadable, InputSizeMismatch) or Conflict (InputChanged), also after the last one."""
+    """Raises OSError, DataCorrupt (ImageUnreadable, InputSizeMismatch) or Conflict (InputChanged), even at its end."""
     is_in_use: bool = False
     """True for a block device that is mounted, or that the kernel or a program holds exclusively."""
     warnings: tuple[str, ...] = ()
@@ -73,7 +73,7 @@ def open_disk(path: str, stated_format: str | None, stated_bytes: int | None) ->
 
 
 def _claim(stack: ExitStack, path: str) -> bool:
-    """Keep a block device from being mounted. Returns False if it is in use already."""
+    """Hold a block device open with O_EXCL, so that it cannot be mounted. Return False if it is already in use."""
     try:
         stack.callback(os.close, os.open(path, os.O_RDONLY | os.O_EXCL))
     except OSError as error:
@@ -84,8 +84,6 @@ def _claim(stack: ExitStack, path: str) -> bool:
 
 
 class _File:
-    """An open input. Its errors have its name."""
-
     def __init__(self, name: str, descriptor: int) -> None:
         self.name, self.descriptor = name, descriptor
         self.mode = os.fstat(descriptor).st_mode
@@ -98,13 +96,13 @@ class _File:
             raise OSError(error.errno, error.strerror, self.name) from error
 
     def version(self) -> tuple[int, int]:
-        """The size, and the time of the last write. A block device has no such time."""
+        """Return the size in bytes and the modification time in nanoseconds, which is 0 for a block device."""
         with self._named_errors():
             written_ns = os.fstat(self.descriptor).st_mtime_ns if stat.S_ISREG(self.mode) else 0
             return os.lseek(self.descriptor, 0, os.SEEK_END), written_ns
 
     def sector_bytes(self) -> int:
-        """The logical sector size of a block device, and the default for any other input."""
+        """Return the logical sector size of a block device, and the default for any other input."""
         if not stat.S_ISBLK(self.mode):
             return DEFAULT_SECTOR_BYTES
         with self._named_errors():
@@ -117,14 +115,14 @@ class _File:
         )
 
     def doubts(self, head: bytes, tail: bytes = b"") -> tuple[str, ...]:
-        """The warnings from the folder of a regular file, also if it was opened through a link or as stdin."""
+        """Return the `related_file_warnings` of a regular file, even if it was opened through a link or as stdin."""
         if not stat.S_ISREG(self.mode):
             return ()
         path = Path(os.path.realpath(f"/proc/self/fd/{self.descriptor}"))
         return related_file_warnings(path, os.fstat(self.descriptor).st_size, head, tail)
 
     def read_at(self, offset: int, length: int) -> bytes:
-        """Returns fewer bytes only at the end of the file."""
+        """Read `length` bytes at `offset`, or fewer at the end of the file."""
         data = b""
         with self._named_errors():
             while len(data) < length and (more := os.pread(self.descriptor, length - len(data), offset + len(data))):
@@ -132,7 +130,7 @@ class _File:
         return data
 
     def read_next(self, length: int) -> memoryview:
-        """Returns fewer bytes only at the end of the stream."""
+        """Read the next `length` bytes, or fewer at the end of the stream."""
         buffer, filled = memoryview(bytearray(length)), 0
         with self._named_errors():
             while filled < length:
@@ -168,7 +166,7 @@ def _seekable(stack: ExitStack, file: _File, stated_format: str | None) -> Local
     file_bytes = version[0]
     peek = _bounded(file.read_at, file_bytes)
 
-    def unchanged(extents: Iterable[Extent]) -> Iterator[Extent]:
+    def check_each(extents: Iterable[Extent]) -> Iterator[Extent]:
         try:
             for extent in extents:
                 require_unchanged()
@@ -192,13 +190,13 @@ def _seekable(stack: ExitStack, file: _File, stated_format: str | None) -> Local
         return data
 
     head, tail = peek(0, HEAD_BYTES), peek(file_bytes - VHD_FOOTER_BYTES, VHD_FOOTER_BYTES)
-    doubts = file.doubts(head, tail)
-    require_format(file.name, stated_format, head, tail, doubts=doubts)
+    warnings = file.doubts(head, tail)
+    require_format(file.name, stated_format, head, tail, doubts=warnings)
     if stated_format is None or stated_format == RAW:
         size_bytes, extents = file_bytes, _extents(file.data_ranges(file_bytes), read)
         content, sector_bytes, is_partition = peek, file.sector_bytes(), file.is_partition()
     else:
-        require_self_contained(file.name, stated_format, peek, doubts)
+        require_self_contained(file.name, stated_format, peek, warnings)
         is_device = stat.S_ISBLK(file.mode)
         disk = stack.enter_context(open_container(file.name, file.descriptor, stated_format, is_device=is_device))
         size_bytes, extents = disk.size_bytes, _extents(disk.data_ranges(), disk.read)
@@ -208,15 +206,15 @@ def _seekable(stack: ExitStack, file: _File, stated_format: str | None) -> Local
         deque(disk.data_ranges(), maxlen=0)  # finds a truncated image before a bank is created
     return LocalDisk(
         size_bytes,
-        unchanged(extents),
-        warnings=doubts + found.warnings,
+        check_each(extents),
+        warnings=warnings + found.warnings,
         may_need_uefi=found.may_need_uefi,
         is_partition=is_partition,
     )
 
 
 def _bounded(read: Read, size_bytes: int) -> Read:
-    """Make `read` safe for the offsets in an untrusted header."""
+    """Wrap `read` so that it stays within `size_bytes`, which makes offsets from an untrusted header safe."""
 
     def bounded(offset: int, length: int) -> bytes:
         return read(offset, min(length, size_bytes - offset)) if length and 0 <= offset < size_bytes else b""
@@ -240,22 +238,22 @@ def _stream(file: _File, stated_format: str | None, size_bytes: int | None) -> L
         )
     if size_bytes is None:
         raise InvalidSpec(f"{file.name} is a stream: give its exact length with --size, for example --size 20GiB")
-    with suppress(OSError):  # it may be no pipe
+    with suppress(OSError):  # the input may not be a pipe
         fcntl.fcntl(file.descriptor, fcntl.F_SETPIPE_SZ, MIB)
     head = file.read_next(READ_BYTES)
 
     def peek(offset: int, length: int) -> bytes:
         return bytes(head[offset : offset + length])
 
-    doubts = file.doubts(peek(0, HEAD_BYTES))
-    require_format(file.name, stated_format, peek(0, HEAD_BYTES), is_stream=True, doubts=doubts)
+    warnings = file.doubts(peek(0, HEAD_BYTES))
+    require_format(file.name, stated_format, peek(0, HEAD_BYTES), is_stream=True, doubts=warnings)
 
-    def ended_after(count: int) -> DataCorrupt:
+    def early_end_error(count: int) -> DataCorrupt:
         return _wrong_size(f"{file.name} has ended after {count} of the {size_bytes} bytes of --size")
 
-    if len(head) < min(size_bytes, READ_BYTES):  # before a bank is created
-        raise ended_after(len(head))
-    # The stream must have exactly the stated size, so its table can be judged before the rest has arrived.
+    if len(head) < min(size_bytes, READ_BYTES):  # fail before a bank is created
+        raise early_end_error(len(head))
+    # The stream must have exactly the stated size, so its partition table can be checked before the rest arrives.
     name = f"{file.name} (with --size {size_bytes})"
     found = inspect_disk(name, size_bytes, peek, file.sector_bytes(), is_format_stated=stated_format is not None)
 
@@ -268,17 +266,17 @@ def _stream(file: _File, stated_format: str | None, size_bytes: int | None) -> L
             offset, tail = offset + len(data), (tail + data[-VHD_FOOTER_BYTES:])[-VHD_FOOTER_BYTES:]
             data = file.read_next(READ_BYTES)
         if offset < size_bytes:
-            raise ended_after(offset)
+            raise early_end_error(offset)
         require_format(file.name, stated_format, b"", tail, is_stream=True)
 
     return LocalDisk(
         size_bytes,
         extents(head),
-        warnings=doubts + found.warnings,
+        warnings=warnings + found.warnings,
         may_need_uefi=found.may_need_uefi,
         is_partition=file.is_partition(),
     )
 
 
-def _wrong_size(what: str) -> DataCorrupt:
-    return DataCorrupt(f"{what}, so no backup was made", reason="InputSizeMismatch")
+def _wrong_size(problem: str) -> DataCorrupt:
+    return DataCorrupt(f"{problem}, so no backup was made", reason="InputSizeMismatch")

@@ -39,7 +39,7 @@ class PartitionTable:
     has_efi_partition: bool = False
     is_damaged: bool = False
     lacks_backup_gpt: bool = False
-    """True if its sector could be read, and holds something else."""
+    """True if the sector of the backup GPT could be read, but holds no valid header."""
 
 
 class _GptHeader(NamedTuple):
@@ -55,7 +55,7 @@ class _GptHeader(NamedTuple):
 
 
 def read_partition_table(read: Read, sector_bytes: int = DEFAULT_SECTOR_BYTES) -> PartitionTable | None:
-    """Return None for a disk without a table. An MBR counts in `sector_bytes`; a GPT shows its own by its position."""
+    """Return the GPT or MBR, or None. An MBR counts in `sector_bytes`; a GPT's position reveals its sector size."""
     first = read(0, DEFAULT_SECTOR_BYTES)
     partitions = _mbr_partitions(first)
     types = {kind for kind, _ in partitions}

@@ -26,7 +26,7 @@ _DRIVERS: dict[str, dict[str, str | None]] = {
     "qcow2": {"driver": "qcow2", "backing": None},
     "vmdk": {"driver": "vmdk", "backing": None},
     "vhdx": {"driver": "vhdx"},
-    # By its geometry in cylinders, a disk may be shorter than it is.
+    # The size that the CHS geometry gives may be smaller than the real size.
     "vhd": {"driver": "vpc", "force_size_calc": "current_size"},
     "vdi": {"driver": "vdi"},
 }
@@ -44,7 +44,7 @@ _REPLY, _REPLY_MAGIC = struct.Struct(">IIQ"), 0x67446698
 
 
 class QemuDisk:
-    """The disk in an image. NOT thread-safe. Its methods raise DataCorrupt (ImageUnreadable) with what qemu has said."""
+    """The disk in an image. Not thread-safe. Its methods raise DataCorrupt (ImageUnreadable) with qemu's message."""
 
     def __init__(self, stack: ExitStack, name: str, descriptor: int, disk_format: str, *, is_device: bool) -> None:
         self._stack, self._name, self._format = stack, name, disk_format
@@ -82,17 +82,17 @@ class QemuDisk:
         return child
 
     def _serve(self) -> socket.socket:
-        """qemu-nbd gets a socket that is connected already and has no name any more. So nobody else can read the disk,
-        and it ends with this process, even after kill -9."""
-        ours = self._stack.enter_context(socket.socket(socket.AF_UNIX))
+        """Start qemu-nbd and return a connection to it. The socket is connected and unlinked first, so that nobody else
+        can read the disk, and qemu-nbd exits with this process, even after kill -9."""
+        client = self._stack.enter_context(socket.socket(socket.AF_UNIX))
         with socket.socket(socket.AF_UNIX) as listener:
             with TemporaryDirectory(prefix="cinderbank-") as folder, _short_path(folder) as path:
                 listener.bind(f"{path}/nbd")
                 listener.listen()
-                ours.connect(f"{path}/nbd")
-            activated = 'export LISTEN_FDS=1 LISTEN_PID=$$; exec "$@" 3<&0 </dev/null'
-            self._start(["/bin/sh", "-c", activated, "sh", "qemu-nbd", "--read-only"], stdin=listener.fileno())
-        return ours
+                client.connect(f"{path}/nbd")
+            activation_script = 'export LISTEN_FDS=1 LISTEN_PID=$$; exec "$@" 3<&0 </dev/null'
+            self._start(["/bin/sh", "-c", activation_script, "sh", "qemu-nbd", "--read-only"], stdin=listener.fileno())
+        return client
 
     def data_ranges(self) -> Iterator[tuple[int, int]]:
         """Yield start and end of each range that is not known to be zeros, in order."""
@@ -104,7 +104,7 @@ class QemuDisk:
             end += entry["length"]
             if entry["zero"]:
                 continue
-            # qemu would return zeros for what lies behind the end of the file.
+            # qemu would return zeros for what lies beyond the end of the file.
             if "offset" in entry and entry["offset"] + entry["length"] > self._file_bytes:
                 raise self._unreadable(_TRUNCATED)
             yield entry["start"], end
@@ -135,25 +135,25 @@ class QemuDisk:
             raise self._unreadable("qemu-nbd has ended")
         return data
 
-    def _unreadable(self, what: str) -> DataCorrupt:
-        said = os.pread(self._errors.fileno(), 1000, 0).decode(errors="replace")
-        said = said.replace(self._image, self._name).replace(f"/proc/self/fd/{self._descriptor}", self._name)
+    def _unreadable(self, problem: str) -> DataCorrupt:
+        stderr = os.pread(self._errors.fileno(), 1000, 0).decode(errors="replace")
+        stderr = stderr.replace(self._image, self._name).replace(f"/proc/self/fd/{self._descriptor}", self._name)
         return DataCorrupt(
-            f"{self._name} cannot be read as a {self._format} image: {'; '.join([what, *said.splitlines()[:2]])}."
+            f"{self._name} cannot be read as a {self._format} image: {'; '.join([problem, *stderr.splitlines()[:2]])}."
             " Stop the virtual machine that uses it, copy it again, or repair it with `qemu-img check -r all`",
             reason="ImageUnreadable",
         )
 
 
 def _entries(lines: IO[bytes]) -> Iterator[dict[str, int]]:
-    """The map of a large disk has millions of entries, each on a line of its own."""
+    """Parse the JSON of `qemu-img map` line by line, because a large disk has millions of entries."""
     for line in lines:
         yield from map(json.loads, re.findall(rb"\{[^{}]*\}", line))
 
 
 @contextmanager
 def _short_path(folder: str) -> Iterator[str]:
-    """The path of a socket has at most 107 bytes, and TMPDIR may be longer."""
+    """Yield a short alias of `folder`, because a socket path has at most 107 bytes and TMPDIR may be longer."""
     descriptor = os.open(folder, os.O_PATH)
     try:
         yield f"/proc/self/fd/{descriptor}"

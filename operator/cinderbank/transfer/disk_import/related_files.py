@@ -23,7 +23,7 @@ _AUXILIARY_SUFFIXES = ("-ctk.vmdk", ".nvram", ".vmem", ".vmsn", ".vmss", ".vmcx"
 
 
 def related_file_warnings(path: Path, size_bytes: int, head: bytes, tail: bytes) -> tuple[str, ...]:
-    """Say why the regular file at `path` may not be the whole, current disk. Unreadable files count only by name."""
+    """Return reasons why the file may not be the complete, current disk. Unreadable neighbors count only by name."""
     others = _read_headers(path)
     extents = {
         name: vmdk_extents(_descriptor(header)) for name, header in others.items() if not header.startswith(b"KDMV")
@@ -97,7 +97,7 @@ def _identity(head: bytes, tail: bytes) -> bytes | None:
 
 
 def _is_child(header: bytes, names: set[str], identity: bytes | None) -> bool:
-    """True if this header names as its parent one of the files `names`, or the image with this UUID."""
+    """Return True if the parent that `header` refers to is one of the files `names`, or has the UUID `identity`."""
     match format_of_content(header):
         case "qcow2":
             offset, length = int.from_bytes(header[8:16]), int.from_bytes(header[16:20])
@@ -115,7 +115,7 @@ def _is_child(header: bytes, names: set[str], identity: bytes | None) -> bool:
 
 
 def _is_named_as_snapshot(other: str, name: str) -> bool:
-    """Apply the naming conventions of VMware and Hyper-V."""
+    """Return True if VMware or Hyper-V would give the name `other` to a snapshot of the image `name`."""
     if vmdk := _VMDK_NAME.fullmatch(name):
         pattern = rf"{re.escape(vmdk[1])}-0\d{{5}}(?:-delta|-sesparse|-s\d+)?\.vmdk"
     elif name.lower().endswith((".vhd", ".vhdx")):
@@ -126,7 +126,7 @@ def _is_named_as_snapshot(other: str, name: str) -> bool:
 
 
 def _is_named_as_piece(name: str, others: Mapping[str, bytes]) -> bool:
-    """Apply the naming conventions of split(1) and of OVA chunks. Suffixes from 01 to 09 alone are rather dates."""
+    """Return True if `name` and a sibling look like parts from split(1) or an OVA. 01 to 09 alone suggest dates."""
     own = _SPLIT_NAME.fullmatch(name)
     suffixes = [it[2] for it in map(_SPLIT_NAME.fullmatch, (name, *others)) if it and own and it[1] == own[1]]
     return len(suffixes) > 1 and not all(re.fullmatch("0[1-9]", each) for each in suffixes)

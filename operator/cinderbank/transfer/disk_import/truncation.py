@@ -1,6 +1,6 @@
 """Finds the truncations of a container image that neither `qemu-img check` nor `qemu-img map` shows.
 
-qemu rounds the length of a file up to a whole sector, and reads zeros behind its end.
+qemu rounds the length of a file up to a whole sector, and reads zeros beyond its end.
 """
 
 from __future__ import annotations
@@ -22,14 +22,15 @@ _COMPRESSED = 1 << 62
 
 
 def is_truncated(disk_format: str, read: Read, file_bytes: int) -> bool:
-    """For an image that has passed `qemu-img check`, which limits the sizes in its header."""
+    """Detect a truncated VHDX or qcow2. It must have passed `qemu-img check`, which limits the sizes in its header."""
     if disk_format == "vhdx":  # it consists of whole MiB, and qemu notices a missing sector
         return file_bytes % _SECTOR_BYTES != 0
     return disk_format == "qcow2" and _is_qcow2_truncated(read, file_bytes)
 
 
 def _is_qcow2_truncated(read: Read, file_bytes: int) -> bool:
-    """The map has no offsets for compressed clusters, and zeros are valid input for a decompressor."""
+    """Return True if a table or a compressed cluster is cut off. qemu misses the latter: its map has no offsets for
+    compressed clusters, and the zeros that it reads beyond the end are valid input for a decompressor."""
     header = read(0, _QCOW2_HEADER.size).ljust(_QCOW2_HEADER.size, b"\0")
     version, cluster_bits, l1_entries, l1_at, features = _QCOW2_HEADER.unpack(header)
     features = features if version >= 3 else 0

@@ -46,24 +46,24 @@ class CephTransport(JobTransport):
         return False
 
     def back_up(
-        self, about: BackupDescription, geometry: Geometry, keys: BackupKeys | None, begin: BeginAttempt
+        self, backup: BackupDescription, geometry: Geometry, keys: BackupKeys | None, begin: BeginAttempt
     ) -> Manifest:
         volume, stamps = self.volume, None
-        if volume.snapshot_id is None or (about.volume_id, geometry.size_bytes) != (
+        if volume.snapshot_id is None or (backup.volume_id, geometry.size_bytes) != (
             volume.volume_id,
             volume.size_bytes,
         ):
-            raise Unsupported(f"the snapshot is not that of volume {about.volume_id}", reason=CEPH_UNUSABLE)
+            raise Unsupported(f"the snapshot is not that of volume {backup.volume_id}", reason=CEPH_UNUSABLE)
         with open_image(volume) as image:
             disk, limits = _RbdDisk(image, geometry.chunk_bytes), device_limits(geometry.chunk_bytes)
-            attempt = begin(replace(about, encryption=None), (volume.snapshot_id, None, None), geometry, limits)
+            attempt = begin(replace(backup, encryption=None), (volume.snapshot_id, None, None), geometry, limits)
 
             def read(index: int) -> Buffer:
                 attempt.meter.add_read(geometry.chunk_length(index))
                 return disk.read(index, geometry.chunk_length(index))
 
             attempt.meter.add_read(0)
-            looks_like = content_format(bytes(image.read(0, min(LOOKED_AT_BYTES, image.size_bytes))))
+            detected_format = content_format(bytes(image.read(0, min(LOOKED_AT_BYTES, image.size_bytes))))
             try:
                 if image.layout.is_standard:
                     tracker = ChangeTracker(attempt, geometry, keys, read, reads_everything=volume.reads_everything)
@@ -75,7 +75,7 @@ class CephTransport(JobTransport):
                 image.require_unchanged()  # a deleted snapshot is no fault of the stamps
                 raise
             image.require_unchanged()
-        return attempt.finish(SourceHash(), None, None, looks_like, stamps)
+        return attempt.finish(SourceHash(), None, None, detected_format, stamps)
 
     def restore(self, transfer: RestoreTransfer, reader: BackupReader, meter: ProgressMeter) -> LostRanges | None:
         marker = f"{self.volume.volume_id} {transfer.backup_id}"
@@ -114,7 +114,8 @@ class CephTransport(JobTransport):
             return replace(result, stamp=image_stamp(image))
 
     def _mark_as_standby(self, image: Image, sequence: int) -> bool:
-        """Return True if the image is new. Raises Unsupported unless this job may write it."""
+        """Record this job's sequence on the image, and return True if it is a new standby. Raises Unsupported if the
+        image has foreign data, or a later job has written it."""
         volume_id, _, last = (image.metadata(_STANDBY) or "").partition(" ")
         is_new = volume_id != self.volume.volume_id
         if is_new and image.has_data():
@@ -138,8 +139,9 @@ class CephTransport(JobTransport):
 
 
 def _may_be_copy(transfer: UpdateTransfer, image: Image) -> bool:
-    """False for a new standby volume, and for the image of the last update if Cinder still uses it. A stamp depends on
-    the ids of the cluster, pool and image, and a migration or a failover changes Cinder's record."""
+    """Return True if the image may be a stale copy that Cinder does not use. That is ruled out for a new standby
+    volume, and for the image of the last update if Cinder's record is unchanged: a stamp depends on the ids of the
+    cluster, pool and image, and a migration or a failover changes that record."""
     if transfer.stamp:
         return not transfer.is_untouched or transfer.stamp != image_stamp(image)
     return transfer.base_id is not None or image.has_data()
@@ -152,7 +154,7 @@ def _refuse_encrypted(manifest: Manifest) -> None:
 
 @dataclass(frozen=True, slots=True)
 class _RbdDisk:
-    """An image as a `Disk`."""
+    """Adapts an RBD image to `ChunkDisk`."""
 
     starts_as_zeros = True
     image: Image

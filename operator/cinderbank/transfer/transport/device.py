@@ -1,11 +1,11 @@
 """Reads, writes and compares a volume that is attached as a block device.
 
-All access is direct (O_DIRECT), so that a volume neither fills the node's page cache nor is answered from it. Several
+All access is direct (O_DIRECT), so that a volume neither fills the node's page cache nor is served from it. Several
 threads each work on one chunk at a time.
 
-A block device does not say where its holes are, so every byte is read. A new volume is not always zeros: thick LVM and
-some arrays keep old data, and an encrypted one reads as noise. So a restore reads what it would skip, and writes zeros
-only where there are none. BLKZEROOUT would save that read, but may allocate all of a thin volume.
+A block device does not report where its holes are, so every byte is read. A new volume is not always zeros: thick LVM
+and some arrays keep old data, and an encrypted one reads as noise. So a restore reads what it would skip, and writes
+zeros only where there are none. BLKZEROOUT would save that read, but may allocate all of a thin volume.
 """
 
 from __future__ import annotations
@@ -51,19 +51,19 @@ class DeviceTransport(JobTransport):
         return is_disk_of(self.device.size_bytes, disk_bytes)
 
     def back_up(
-        self, about: BackupDescription, geometry: Geometry, keys: BackupKeys | None, begin: BeginAttempt
+        self, backup: BackupDescription, geometry: Geometry, keys: BackupKeys | None, begin: BeginAttempt
     ) -> Manifest:
-        about, limits = _as_plain_text(about, self.device, keys), device_limits(geometry.chunk_bytes)
+        backup, limits = _as_plain_text(backup, self.device, keys), device_limits(geometry.chunk_bytes)
         with (
-            open_device(self.device, geometry.chunk_bytes) as opened,
-            meanwhile(lambda: content_format(bytes(opened.read(0, LOOKED_AT_BYTES)))) as looking,
+            open_device(self.device, geometry.chunk_bytes) as disk,
+            meanwhile(lambda: content_format(bytes(disk.read(0, LOOKED_AT_BYTES)))) as format_future,
         ):
-            if self.is_rounded_size(opened.size_bytes):
-                geometry = replace(geometry, size_bytes=opened.size_bytes)
-            about = replace(about, size_bytes=geometry.size_bytes)
-            attempt = begin(about, (self.device.volume_id, None, None), geometry, limits)
-            attempt.store(opened.unread(geometry))
-        return attempt.finish(SourceHash(), None, None, looking.result())
+            if self.is_rounded_size(disk.size_bytes):
+                geometry = replace(geometry, size_bytes=disk.size_bytes)
+            backup = replace(backup, size_bytes=geometry.size_bytes)
+            attempt = begin(backup, (self.device.volume_id, None, None), geometry, limits)
+            attempt.store(disk.unread(geometry))
+        return attempt.finish(SourceHash(), None, None, format_future.result())
 
     def restore(self, transfer: RestoreTransfer, reader: BackupReader, meter: ProgressMeter) -> LostRanges | None:
         _require_its_encryption(self.device, reader)
@@ -71,26 +71,27 @@ class DeviceTransport(JobTransport):
 
     def update(self, transfer: UpdateTransfer, update: DiskUpdate) -> Updated:
         _require_its_encryption(self.device, update.reader)
-        with open_device(self.device, update.reader.geometry.chunk_bytes, writes=True) as opened:
-            size_bytes = max(self.device.size_bytes, opened.size_bytes)
-            return update.apply(opened, size_bytes, is_untouched=transfer.is_untouched)
+        with open_device(self.device, update.reader.geometry.chunk_bytes, writes=True) as disk:
+            size_bytes = max(self.device.size_bytes, disk.size_bytes)
+            return update.apply(disk, size_bytes, is_untouched=transfer.is_untouched)
 
     def compare(self, transfer: CompareTransfer, reader: BackupReader, meter: ProgressMeter) -> LostRanges | None:
         return compare_backup(reader, self.device, meter)
 
 
-def _as_plain_text(about: BackupDescription, device: Device, keys: BackupKeys | None) -> BackupDescription:
-    """Return the description of what a device shows. Raises InvalidSpec if that must not be stored in this bank."""
+def _as_plain_text(backup: BackupDescription, device: Device, keys: BackupKeys | None) -> BackupDescription:
+    """Return the description for the decrypted data of a device. Raises InvalidSpec if an encrypted volume would be
+    stored in an unencrypted bank."""
     if not device.encrypted:
-        return replace(about, encryption=None)
+        return replace(backup, encryption=None)
     if keys is None:
         message = "the plaintext of an encrypted volume is not stored in a bank without encryption"
         raise InvalidSpec(message, reason="EncryptedVolume")
-    return replace(about, encryption=None, tags={**about.tags, ENCRYPTION_TAG: str(about.encryption)})
+    return replace(backup, encryption=None, tags={**backup.tags, ENCRYPTION_TAG: str(backup.encryption)})
 
 
 def _require_its_encryption(device: Device, reader: BackupReader) -> None:
-    """Raise DataCorrupt for ciphertext, and for the plain text of an encrypted volume if the new one is not encrypted."""
+    """Raise DataCorrupt if the backup is ciphertext, or is of an encrypted volume and the device is not encrypted."""
     manifest = reader.manifest
     if manifest.escrow is not None or (ENCRYPTION_TAG in manifest.description.tags and not device.encrypted):
         raise DataCorrupt(
@@ -101,17 +102,15 @@ def _require_its_encryption(device: Device, reader: BackupReader) -> None:
 
 
 def device_limits(chunk_bytes: int, cores: int | None = None) -> Limits:
-    """More threads compute than for an image, because this job saves the memory of the OpenStack SDK: six with chunks of
-    4 MiB. With eight it took 201 MiB (tests/unit/transfer/test_memory.py)."""
+    """Return the limits for a device. Without the OpenStack SDK, its job has memory for more compute threads than that
+    of an image: six with chunks of 4 MiB. Eight took 201 MiB (tests/unit/transfer/test_memory.py)."""
     limits, cores = limits_for(chunk_bytes), cores or len(os.sched_getaffinity(0))
     return limits._replace(computing=min(cores, limits.in_flight, IN_FLIGHT_BYTES // chunk_bytes))
 
 
 class BlockDevice:
-    """An open device, accessed by chunks. Thread-safe. Behind its end it reads as zeros, and takes only zeros.
-
-    Methods raise Retryable (DeviceFailed) for an I/O error.
-    """
+    """An open device, accessed by chunks. Beyond its end it reads as zeros, and accepts only zeros. Thread-safe.
+    Methods raise Retryable (DeviceFailed) for an I/O error."""
 
     starts_as_zeros = False
 
@@ -124,7 +123,7 @@ class BlockDevice:
     def buffer(self) -> memoryview:
         """Return a new buffer of one chunk, aligned as O_DIRECT needs it.
 
-        It comes from malloc, like the other forms of a chunk, so that they use the same memory in turn. numpy asks for
+        It comes from malloc, like the other forms of a chunk, so that they reuse the same memory. numpy requests
         large pages, which make fewer requests to the device.
         """
         raw = np.empty(self._chunk_bytes + mmap.PAGESIZE, np.uint8)
@@ -134,36 +133,36 @@ class BlockDevice:
     def read(self, index: int, length: int | None = None) -> memoryview:
         """Return the first `length` bytes of a chunk, or all."""
         buffer, offset = self.buffer(), index * self._chunk_bytes
-        there = self._within(offset, len(buffer))
-        self._move("read", os.preadv, buffer[:there], offset)
-        _array(buffer[there:]).fill(0)
+        available = self._within(offset, len(buffer))
+        self._move("read", os.preadv, buffer[:available], offset)
+        _array(buffer[available:]).fill(0)
         return buffer[:length]
 
     def write(self, index: int, plain: Buffer, parts: int) -> None:
-        """Write those 1/64 parts of a chunk whose bit is set in `parts`. `plain` is continued by zeros.
+        """Write those 1/64 parts of a chunk whose bit is set in `parts`. `plain` is padded with zeros.
 
-        Raises Unsupported (TargetTooSmall) if data would lie behind the end of the device.
+        Raises Unsupported (TargetTooSmall) if data would lie beyond the end of the device.
         """
         buffer, offset = self.buffer(), index * self._chunk_bytes
         _array(buffer)[: len(plain)] = _array(plain)  # numpy copies without the GIL
         _array(buffer)[len(plain) :] = 0
-        there = self._within(offset, len(buffer))
-        if _array(buffer[there:]).any():
+        available = self._within(offset, len(buffer))
+        if _array(buffer[available:]).any():
             raise Unsupported(
                 f"volume {self._device.volume_id} holds {self.size_bytes} bytes in addition to its encryption header,"
                 " and the backup has data beyond that; add 1 to spec.target.sizeGiB in a new VolumeRestore",
                 reason="TargetTooSmall",
             )
         for first, end in part_ranges(parts, self._chunk_bytes):
-            self._move("write", os.pwritev, buffer[first : min(end, there)], offset + first)
+            self._move("write", os.pwritev, buffer[first : min(end, available)], offset + first)
 
     def flush(self) -> None:
         with self._failing("flush"):
             os.fsync(self._descriptor)
 
     def unread(self, geometry: Geometry) -> Iterator[Unread]:
-        """Yield every chunk for a backup. Raises Unsupported (DeviceUnusable) if the device has data behind them: it is
-        then too large to be the volume."""
+        """Yield every chunk, to be read later. Raises Unsupported (DeviceUnusable) if the device has data beyond the
+        last chunk, because it is then too large to be the volume."""
         for offset in range(geometry.size_bytes, self.size_bytes, self._chunk_bytes):
             index, skipped = divmod(offset, self._chunk_bytes)
             if _array(self.read(index)[skipped:]).any():
@@ -194,17 +193,17 @@ class BlockDevice:
 
 @contextmanager
 def open_device(device: Device, chunk_bytes: int, *, writes: bool = False) -> Iterator[BlockDevice]:
-    """Raises Unsupported (DeviceUnusable) if the device cannot be opened, or is too short to be the volume."""
+    """Open the device for direct I/O. Raises Unsupported (DeviceUnusable) if that fails or the device is too short."""
     try:
         descriptor = os.open(device.path, (os.O_RDWR if writes else os.O_RDONLY) | os.O_DIRECT)
     except OSError as error:
         advice = "the Pod needs the group that owns the node's disks (devices.group of the chart)"
         raise _unusable(device, f"cannot be opened: {error.strerror}; {advice}") from error
     try:
-        opened = BlockDevice(descriptor, device, chunk_bytes)
-        if opened.size_bytes < device.size_bytes - (MOST_HEADER_BYTES if device.encrypted else 0):
-            raise _unusable(device, f"has {opened.size_bytes} bytes, but the volume has {device.size_bytes}")
-        yield opened
+        disk = BlockDevice(descriptor, device, chunk_bytes)
+        if disk.size_bytes < device.size_bytes - (MOST_HEADER_BYTES if device.encrypted else 0):
+            raise _unusable(device, f"has {disk.size_bytes} bytes, but the volume has {device.size_bytes}")
+        yield disk
     finally:
         os.close(descriptor)
 
@@ -213,20 +212,20 @@ def write_backup(
     reader: BackupReader, device: Device, meter: ProgressMeter, *, salvage: bool, resumes: bool
 ) -> LostRanges | None:
     """Open the device, and write it as `write_disk` does."""
-    with open_device(device, reader.geometry.chunk_bytes, writes=True) as opened:
-        size_bytes = max(device.size_bytes, opened.size_bytes)
-        return write_disk(reader, opened, size_bytes, meter, salvage=salvage, resumes=resumes)
+    with open_device(device, reader.geometry.chunk_bytes, writes=True) as disk:
+        size_bytes = max(device.size_bytes, disk.size_bytes)
+        return write_disk(reader, disk, size_bytes, meter, salvage=salvage, resumes=resumes)
 
 
 def compare_backup(reader: BackupReader, device: Device, meter: ProgressMeter) -> LostRanges | None:
     """Open the device, and compare it as `compare_disk` does."""
-    with open_device(device, reader.geometry.chunk_bytes) as opened:
-        return compare_disk(reader, opened, meter)
+    with open_device(device, reader.geometry.chunk_bytes) as disk:
+        return compare_disk(reader, disk, meter)
 
 
 def _array(data: Buffer) -> np.typing.NDArray[np.uint8]:
     return np.frombuffer(data, np.uint8)
 
 
-def _unusable(device: Device, what: str) -> Unsupported:
-    return Unsupported(f"the device of volume {device.volume_id} {what}", reason="DeviceUnusable")
+def _unusable(device: Device, problem: str) -> Unsupported:
+    return Unsupported(f"the device of volume {device.volume_id} {problem}", reason="DeviceUnusable")

@@ -29,13 +29,13 @@ class Disk(Protocol):
 
     @property
     def starts_as_zeros(self) -> bool:
-        """True if all that no attempt of this restore has written reads as zeros."""
+        """True if the disk reads as zeros wherever no attempt of this restore has written."""
 
     def read(self, index: int, length: int | None = None) -> memoryview:
         """Return the first `length` bytes of a chunk, or all."""
 
     def write(self, index: int, plain: Buffer, parts: int) -> None:
-        """Write the `part_ranges` of a chunk. `plain` is continued by zeros."""
+        """Write the `part_ranges` of a chunk. `plain` is padded with zeros."""
 
     def flush(self) -> None: ...
 
@@ -50,25 +50,25 @@ def part_ranges(parts: int, chunk_bytes: int) -> Iterator[tuple[int, int]]:
 def write_disk(
     reader: BackupReader, disk: Disk, size_bytes: int, meter: ProgressMeter, *, salvage: bool, resumes: bool
 ) -> LostRanges | None:
-    """Write the backup, and zeros behind it up to the end of the volume; then flush. Idempotent.
+    """Write the backup, and zeros after it up to the end of the volume; then flush. Idempotent.
 
     With `resumes`, a chunk that the disk has already is not fetched. With `salvage`, lost data becomes zeros, and its
     ranges are returned. Raises what the disk and the reader raise.
     """
     geometry, digest = reader.geometry, reader.envelope().digest
     # Each access takes a buffer, and many chunks may arrive at once.
-    turns = threading.Semaphore(limits_for(geometry.chunk_bytes).in_flight)
+    slots = threading.Semaphore(limits_for(geometry.chunk_bytes).in_flight)
 
     def write(index: int, entry: Entry | None) -> bool:
-        """Returns true if the chunk is lost."""
+        """Write one chunk, and return True if its data is lost."""
         plain: Buffer = b""
         parts, is_lost = 0 if entry is None else entry.allocation, entry is None
         if resumes or not (disk.starts_as_zeros or parts == ALL_ALLOCATED):
-            found = disk.read(index)
-            if resumes and entry is not None and not entry.is_hole and digest(found) == entry.hash:
+            on_disk = disk.read(index)
+            if resumes and entry is not None and not entry.is_hole and digest(on_disk) == entry.hash:
                 return False
-            parts |= allocation_map(found)
-            del found
+            parts |= allocation_map(on_disk)
+            del on_disk
         if entry is not None and not entry.is_hole:
             try:
                 plain = reader.read_chunk(entry)
@@ -77,14 +77,14 @@ def write_disk(
                     raise
                 is_lost = True
         if parts:
-            with turns:
+            with slots:
                 disk.write(index, plain, parts)
         return is_lost
 
     entries = reader.entries_left() if salvage else reader.entries()
     lost = _each_chunk(write, entries, reader, meter, skips_holes=disk.starts_as_zeros)
-    behind = range(geometry.chunk_count, -(-size_bytes // geometry.chunk_bytes))
-    for _ in behind if disk.starts_as_zeros else in_order(write, ((index, None) for index in behind), reader):
+    tail = range(geometry.chunk_count, -(-size_bytes // geometry.chunk_bytes))
+    for _ in tail if disk.starts_as_zeros else in_order(write, ((index, None) for index in tail), reader):
         meter.add(geometry.chunk_bytes, zero=geometry.chunk_bytes)
     disk.flush()
     return lost
@@ -95,11 +95,11 @@ def compare_disk(reader: BackupReader, disk: Disk, meter: ProgressMeter) -> Lost
     geometry, digest = reader.geometry, reader.envelope().digest
 
     def differs(index: int, entry: Entry | None) -> bool:
-        found = disk.read(index, geometry.chunk_length(index))
+        on_disk = disk.read(index, geometry.chunk_length(index))
         return (
-            bool(np.frombuffer(found, np.uint8).max())
+            bool(np.frombuffer(on_disk, np.uint8).max())
             if entry is None or entry.is_hole
-            else digest(found) != entry.hash
+            else digest(on_disk) != entry.hash
         )
 
     return _each_chunk(differs, reader.entries(), reader, meter)
@@ -116,7 +116,7 @@ def _each_chunk(
     *,
     skips_holes: bool = False,
 ) -> LostRanges | None:
-    """Return the ranges of the chunks for which `work` is true."""
+    """Run `work` on every chunk, report progress, and return the byte ranges for which it returned True."""
     ranges = RangeCollector()
     for index, (entry, is_marked) in enumerate(in_order(work, enumerate(entries), reader, skips_holes=skips_holes)):
         length = reader.geometry.chunk_length(index)
@@ -128,17 +128,17 @@ def _each_chunk(
 def in_order(
     work: Work, chunks: Iterable[tuple[int, Entry | None]], reader: BackupReader, *, skips_holes: bool = False
 ) -> Iterator[tuple[Entry | None, bool]]:
-    """Work on several chunks at once, and yield the results in order. No thread runs any more when it raises."""
+    """Run `work` on the chunks in parallel, and yield each entry and result in order. No thread outlives an error."""
     chunk_bytes, waiting = reader.geometry.chunk_bytes, deque[tuple[Entry | None, Future[bool]]]()
-    least = limits_for(chunk_bytes).in_flight
+    min_chunks = limits_for(chunk_bytes).in_flight
     skipped: Future[bool] = Future()
     skipped.set_result(False)
-    with reader.flight(least, reserved_bytes=least * chunk_bytes) as flight:
+    with reader.flight(min_chunks, reserved_bytes=min_chunks * chunk_bytes) as pool:
         for index, entry in chunks:
             is_skipped = skips_holes and entry is not None and entry.is_hole
-            waiting.append((entry, skipped if is_skipped else flight.submit(work, index, entry)))
+            waiting.append((entry, skipped if is_skipped else pool.submit(work, index, entry)))
             # One slow chunk does not stop the others, but one that has failed does.
-            while waiting and (flight.has_failed or waiting[0][1].done() or len(waiting) > MOST_WAITING):
+            while waiting and (pool.has_failed or waiting[0][1].done() or len(waiting) > MOST_WAITING):
                 oldest, result = waiting.popleft()
                 yield oldest, result.result()
         yield from ((entry, result.result()) for entry, result in waiting)

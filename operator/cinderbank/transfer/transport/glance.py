@@ -35,7 +35,7 @@ class GlanceTransport(JobTransport):
     escrows_key = True
     image_id: ImageId
     client: ImageData | None
-    """A backup whose manifest exists already needs none."""
+    """May be None for a backup whose manifest exists already."""
     key_manager: KeyManager | None
     sleep: Callable[[float], None]
 
@@ -48,20 +48,20 @@ class GlanceTransport(JobTransport):
         return False  # the operator has seen the size of the image
 
     def back_up(
-        self, about: BackupDescription, geometry: Geometry, keys: BackupKeys | None, begin: BeginAttempt
+        self, backup: BackupDescription, geometry: Geometry, keys: BackupKeys | None, begin: BeginAttempt
     ) -> Manifest:
         image = self._glance.show(self.image_id)
-        escrow = read_key(about.encryption, image, keys, self.key_manager)
-        opened = ImageSource(self._glance, image, about.size_bytes)
-        attempt = begin(about, (image.id, image.hash_algo, image.hash_value), geometry, None)
+        escrow = read_key(backup.encryption, image, keys, self.key_manager)
+        source = ImageSource(self._glance, image, backup.size_bytes)
+        attempt = begin(backup, (image.id, image.hash_algo, image.hash_value), geometry, None)
         first = bytearray()
-        with opened.extents(geometry.chunk_bytes) as extents:
+        with source.extents(geometry.chunk_bytes) as extents:
             attempt.store(cut(keep_first(extents, first), geometry))
-        source_hash = opened.hash.compare()
-        looks_like = content_format(first)
+        source_hash = source.hash.compare()
+        detected_format = content_format(first)
         if escrow is not None:
-            require_luks(looks_like, image)
-        return attempt.finish(source_hash, escrow, opened.transport, looks_like)
+            require_luks(detected_format, image)
+        return attempt.finish(source_hash, escrow, source.transport, detected_format)
 
     def restore(self, transfer: RestoreTransfer, reader: BackupReader, meter: ProgressMeter) -> LostRanges | None:
         image = _settled(self._glance, self.image_id, self.sleep)
@@ -83,9 +83,7 @@ class GlanceTransport(JobTransport):
         return different
 
 
-# Copies the key of an encrypted volume from the key manager into the manifest.
-#
-# The transfer reads the key itself, so the key is in no file, no pipe and no other process.
+# The transfer itself copies a volume's key into the manifest, so the key is in no file, pipe or other process.
 
 LUKS = "luks"
 
@@ -129,17 +127,14 @@ def require_luks(content_format: str | None, image: ImageFacts) -> None:
         )
 
 
-# Uploads a backup into an image.
-
-
 def _upload(
     reader: BackupReader, glance: ImageData, image: ImageFacts, meter: ProgressMeter, salvage: bool
 ) -> LostRanges | None:
     _require_its_key(image, is_encrypted=reader.manifest.escrow is not None)
-    body_of = {"raw": RawBody, "qcow2": Qcow2Body}.get(image.disk_format)
-    if body_of is None:
+    body_class = {"raw": RawBody, "qcow2": Qcow2Body}.get(image.disk_format)
+    if body_class is None:
         raise Unsupported(f"image {image.id} is {image.disk_format or 'of no format'}, neither raw nor qcow2")
-    body = body_of(reader, meter, salvage)
+    body = body_class(reader, meter, salvage)
     if image.status == "queued":
         try:
             glance.upload(image.id, body)
@@ -190,10 +185,7 @@ def _settled(glance: ImageData, image_id: ImageId, sleep: Callable[[float], None
 
 
 def prove(glance: ImageData, image: ImageFacts, size_bytes: int, sha512: str) -> None:
-    """Raise unless the image is active and contains exactly the bytes that were sent.
-
-    Compares the SHA-512 that Glance states; without one, the image is downloaded and hashed.
-    """
+    """Raise unless the image is active and has this size and SHA-512. Download it if Glance states no SHA-512."""
     if image.status != "active":
         raise Conflict(f"image {image.id} is {image.status} after the upload", reason="ImageBusy")
     if image.size_bytes != size_bytes:
@@ -218,12 +210,6 @@ def _read_back(glance: ImageData, image: ImageFacts, size_bytes: int) -> str:
     return digest.hexdigest()
 
 
-# Compares the image of a drill's volume with the backup.
-#
-# Each chunk of the image is hashed, and the hash compared with the one in the backup's index. The manifest
-# authenticates the index, so no chunk is read from the bank.
-
-
 def _clipped(extents: Iterable[Extent], size_bytes: int) -> Iterator[Extent]:
     """Cut extents at the end of the backup. All extents are consumed, so that the whole image is hashed."""
     for offset, data in extents:
@@ -234,8 +220,9 @@ def _clipped(extents: Iterable[Extent], size_bytes: int) -> Iterator[Extent]:
 
 
 def _different(reader: BackupReader, extents: Iterable[Extent], meter: ProgressMeter) -> LostRanges | None:
-    """Return the chunks that differ. Reads extents and index to their ends, where both are checked."""
-    geometry, envelope, found = reader.geometry, reader.envelope(), RangeCollector()
+    """Return the ranges whose chunks differ from their hashes in the backup's index. The manifest authenticates the
+    index, so no chunk is fetched. Extents and index are read to their ends, where both are verified."""
+    geometry, envelope, ranges = reader.geometry, reader.envelope(), RangeCollector()
     for entry, plain in zip(reader.entries(), _chunks(extents, geometry), strict=True):
         length = geometry.chunk_length(entry.index)
         if plain is None:
@@ -245,8 +232,8 @@ def _different(reader: BackupReader, extents: Iterable[Extent], meter: ProgressM
         else:
             same = envelope.digest(plain) == entry.hash
         meter.add(length, 0, length if plain is None else 0)
-        found.add(length, not same)
-    return found.lost()
+        ranges.add(length, not same)
+    return ranges.lost()
 
 
 def _chunks(extents: Iterable[Extent], geometry: Geometry) -> Iterator[Buffer | None]:

@@ -16,20 +16,20 @@ from cinderbank.transfer.pipeline import Attempt, Limits
 from cinderbank.transfer.progress import ProgressMeter
 
 BeginAttempt = Callable[[BackupDescription, tuple[str, str | None, str | None], Geometry, Limits | None], Attempt]
-"""Takes `about`, `image` and `geometry` of an `Attempt`, and the transport's default limits."""
+"""Takes `about`, `image` and `geometry` of a `BackupAttempt`, and the transport's default limits."""
 
 
 class JobTransport(Protocol):
-    """The data of one volume. Each transfer opens it, and closes it again."""
+    """A job's access to the data of one volume. Each transfer opens the volume and closes it again."""
 
     escrows_key: ClassVar[bool]
     """True if an encrypted volume is read as ciphertext, so that its backup needs the key."""
 
     def is_rounded_size(self, disk_bytes: int) -> bool:
-        """Return True if the disk may have this size, whatever Cinder says. All of it is stored then."""
+        """Return True if the back end may have rounded Cinder's size to `disk_bytes`. Then all of it is backed up."""
 
     def back_up(
-        self, about: BackupDescription, geometry: Geometry, keys: BackupKeys | None, begin: BeginAttempt
+        self, backup: BackupDescription, geometry: Geometry, keys: BackupKeys | None, begin: BeginAttempt
     ) -> Manifest:
         """Begin an attempt, store all chunks, and finish it."""
 

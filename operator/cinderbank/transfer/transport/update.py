@@ -22,11 +22,11 @@ from cinderbank.transfer.transport.disk import Disk, in_order
 SAMPLES = 31
 """Each update also compares every 31st unchanged chunk. It is a prime, so samples at any fixed distance cover them all."""
 _COMPUTING_BYTES = 8 << 20
-"""The chunks that are read, patched or written at once. Each takes up to three more buffers of its size."""
+"""The total size of the chunks that are read, patched or written at once. Each needs up to three more buffers."""
 
 
 class DiskUpdate:
-    """`base` is the backup that was last written to the disk, if the bank still has it."""
+    """Updates a disk to the backup `reader`. `base` is the backup last written to it, if the bank still has that."""
 
     def __init__(
         self, reader: BackupReader, base: BackupReader | None, meter: ProgressMeter, sample: int | None = None
@@ -38,7 +38,7 @@ class DiskUpdate:
 
     @property
     def is_empty(self) -> bool:
-        """True if there is nothing to read or write within the base, on a disk that is untouched."""
+        """True if the base is the wanted backup and no sample is due, so that an untouched disk needs no work."""
         base = self._base
         return self._sample is None and base is not None and base.manifest == self.reader.manifest
 
@@ -49,15 +49,15 @@ class DiskUpdate:
         Raises what the disk and the reader raise.
         """
         compares_all = not is_untouched or self._base is None
-        foreign = self._pass(disk, size_bytes, compares_all=compares_all)
-        if foreign and not compares_all:
+        foreign_chunks = self._pass(disk, size_bytes, compares_all=compares_all)
+        if foreign_chunks and not compares_all:
             compares_all = True
-            foreign += self._pass(disk, size_bytes, compares_all=True)
+            foreign_chunks += self._pass(disk, size_bytes, compares_all=True)
         disk.flush()
-        return Updated(compares_all, foreign * self.reader.geometry.chunk_bytes)
+        return Updated(compares_all, foreign_chunks * self.reader.geometry.chunk_bytes)
 
     def _pass(self, disk: Disk, size_bytes: int, *, compares_all: bool) -> int:
-        """Return the number of chunks that somebody else has written."""
+        """Update the changed and sampled chunks, or all. Return how many of them somebody else had written."""
         chunk_bytes, old_entries = self.reader.geometry.chunk_bytes, dict[int, Entry | None]()
 
         def to_compare() -> Iterator[tuple[int, Entry]]:
@@ -81,50 +81,52 @@ class DiskUpdate:
         yield from map(hole, count(self.reader.geometry.chunk_count))
 
     def _old(self) -> Iterator[Entry | None]:
-        """None where the content of the disk is not known. Retention may delete the base at any time."""
+        """Yield the base's entries endlessly, with None where unknown. Retention may delete the base at any time."""
         if self._base is not None:
             yield from self._base.entries_left()
         yield from repeat(None)
 
     def _update(self, disk: Disk, new: Entry, old: Entry | None) -> bool:
-        """Return True if the chunk matched neither entry."""
+        """Make one chunk of the disk match `new`. Return True if `old` is known and the chunk matched neither."""
         with self._turns:
-            found = disk.read(new.index)
-            if self._matches(found, new, self.reader):
+            on_disk = disk.read(new.index)
+            if self._matches(on_disk, new, self.reader):
                 return False
-            is_old = old is not None and self._base is not None and self._matches(found, old, self._base)
-            parts = allocation_map(found)
-            plain = self._patched(found, new, old if is_old else None) if parts and new.packs else None
+            is_old = old is not None and self._base is not None and self._matches(on_disk, old, self._base)
+            parts = allocation_map(on_disk)
+            plain = self._patched(on_disk, new, old if is_old else None) if parts and new.packs else None
             if plain is not None:
-                disk.write(new.index, plain, _differing_parts(found, plain))
-            del found
+                disk.write(new.index, plain, _differing_parts(on_disk, plain))
+            del on_disk
         if plain is None:
             plain = b"" if new.is_hole else self.reader.read_chunk(new)
             with self._turns:
                 disk.write(new.index, plain, parts | new.allocation)
         return old is not None and not is_old
 
-    def _matches(self, found: memoryview, entry: Entry, reader: BackupReader) -> bool:
+    def _matches(self, on_disk: memoryview, entry: Entry, reader: BackupReader) -> bool:
         length = 0 if entry.is_hole else reader.geometry.chunk_length(entry.index)
-        if np.frombuffer(found[length:], np.uint8).max(initial=0):
+        if np.frombuffer(on_disk[length:], np.uint8).max(initial=0):
             return False
-        return entry.is_hole or self._digest(found[:length]) == entry.hash
+        return entry.is_hole or self._digest(on_disk[:length]) == entry.hash
 
-    def _patched(self, found: memoryview, new: Entry, old: Entry | None) -> Buffer | None:
-        """The new chunk, if its patches turn what the disk has into it. A patch may be applied twice."""
+    def _patched(self, on_disk: memoryview, new: Entry, old: Entry | None) -> Buffer | None:
+        """Return `on_disk` with its missing patches if that matches `new`, else None. Patches are idempotent."""
         reader = self.reader
         full, *packs = reader.manifest.objects(new)
         if old is not None and self._base is not None:
             applied = self._base.manifest.objects(old)
             packs = [each for each in packs if each not in applied] if applied[0] == full else []
-        with suppress(DataCorrupt):  # reading the whole chunk reports it
+        with suppress(DataCorrupt):  # the fallback, which reads the full chunk, reports the damage
             if patches := reader.read_patches(new, packs):
-                plain = patched(reader.envelope(), found[: reader.geometry.chunk_length(new.index)], patches, full.key)
+                plain = patched(
+                    reader.envelope(), on_disk[: reader.geometry.chunk_length(new.index)], patches, full.key
+                )
                 return plain if self._digest(plain) == new.hash else None
         return None
 
 
-def _differing_parts(found: memoryview, plain: Buffer) -> int:
-    difference = np.frombuffer(found, np.uint8).copy()
+def _differing_parts(on_disk: memoryview, plain: Buffer) -> int:
+    difference = np.frombuffer(on_disk, np.uint8).copy()
     difference[: len(plain)] ^= np.frombuffer(plain, np.uint8)
     return allocation_map(difference.data)
