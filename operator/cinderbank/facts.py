@@ -179,6 +179,10 @@ class Device:
     encrypted: bool = False
     """True if Cinder encrypts the volume. The device has the plain text."""
     path: str = "/dev/cinderbank-volume"
+    LIBRARY_BYTES = 0
+
+    def secrets(self) -> list[str]:
+        return []
 
 
 @dataclass(frozen=True, slots=True)

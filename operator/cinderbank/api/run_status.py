@@ -40,7 +40,8 @@ from cinderbank.model import (
 from cinderbank.runs.pvc.creator import CreatorKind
 from cinderbank.runs.pvc.interface import AccessMode, VolumeMode
 from cinderbank.runs.pvc.metadata import MOST_KEY_CHARACTERS, MOST_NAMED
-from cinderbank.runs.state import TERMINAL_PHASES, Memory, Phase, Report, Transport
+from cinderbank.runs.state import TERMINAL_PHASES, Memory, Phase, Report
+from cinderbank.runs.transport.traits import traits_of
 
 TEMPORARIES_LIMIT = 64
 
@@ -494,6 +495,6 @@ def _progress(memory: Memory, report: Report, previous: object) -> Progress | No
     if report.progress is None:
         return last and at_rest(last, completed=report.phase is Phase.COMPLETED)
     progress = progress_of(report.progress)
-    if last and progress.bytes_read is None and memory.transport is Transport.CEPH:
+    if last and progress.bytes_read is None and traits_of(memory.transport).skips_unchanged:
         return progress.model_copy(update={"bytes_read": last.bytes_read})  # missing from the commit record
     return progress

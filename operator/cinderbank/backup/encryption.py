@@ -15,9 +15,10 @@ from cinderbank.backup.steps import BackupObserved, EncryptedVolumes
 from cinderbank.errors import InvalidSpec, Unsupported
 from cinderbank.facts import ImageFacts, ImageId, VolumeFacts
 from cinderbank.runs import intents
-from cinderbank.runs.state import Memory, Transport, known
+from cinderbank.runs.state import Memory, known
 from cinderbank.runs.steps import DeleteImage, DeleteSecret, Step
 from cinderbank.runs.transport.device import why_no_device
+from cinderbank.runs.transport.traits import traits_of
 
 PROVIDERS = frozenset({"luks", "luks2"})
 """A LUKS container records its own cipher, so it can be decrypted at another site."""
@@ -53,7 +54,7 @@ def refuse_source(o: BackupObserved, source: VolumeFacts) -> None:
             "bank",
             reason="EscrowNeedsEncryptedBank",
         )
-    if transport.is_sparse or transport is Transport.DEVICE:
+    if transport.is_sparse or traits_of(transport).sees_plaintext:
         raise InvalidSpec(
             f"{prefix}, and spec.transport is {transport}: Cinder copies an encrypted volume only into a raw image. Set "
             "Raw or Auto in a new VolumeBackup",

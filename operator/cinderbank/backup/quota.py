@@ -34,8 +34,9 @@ from cinderbank.runs.quota_steps import (
 )
 from cinderbank.runs.reconcile import REFUSED_TRIES
 from cinderbank.runs.rules import age_seconds
-from cinderbank.runs.state import Transport, known
+from cinderbank.runs.state import known
 from cinderbank.runs.steps import DeleteSnapshot, Step, TickContext
+from cinderbank.runs.transport.traits import traits_of
 
 PATIENCE = timedelta(hours=1)
 PATIENCE_WITH_SNAPSHOT = timedelta(minutes=15)
@@ -47,7 +48,7 @@ GIVE_BACK = "give-back"
 def backup_standing(request: BackupRequest, memory: BackupMemory, now: datetime) -> Standing:
     source, set_state = known(memory.source), memory.set
     snapshot = Part.NONE if request.snapshot_id else part_of(memory, intents.SNAPSHOT, Part.WANTED)
-    volume = part_of(memory, intents.VOLUME, Part.NONE if memory.transport is Transport.CEPH else Part.LATER)
+    volume = part_of(memory, intents.VOLUME, Part.NONE if traits_of(memory.transport).opens_storage else Part.LATER)
     need = Need(source.size_gib, source.volume_type, snapshot, volume)
     if _is_giving_back(memory):
         need = replace(need, snapshot=Part.LEAVING, volume=Part.NONE)

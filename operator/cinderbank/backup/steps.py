@@ -30,8 +30,9 @@ from cinderbank.ports.jobs import BackupTransfer
 from cinderbank.runs import intents
 from cinderbank.runs.cleanup import is_hopeless
 from cinderbank.runs.pvc.interface import ClaimedVolume, ClaimFacts, PersistentVolumeFacts, to_tags
-from cinderbank.runs.state import Memory, Observed, Request, Transport, TransportChoice, known
+from cinderbank.runs.state import Memory, Observed, Request, TransportChoice, known
 from cinderbank.runs.steps import ChooseTransport, Effect, Step, TickContext
+from cinderbank.runs.transport.traits import traits_of
 from cinderbank.runs.volume_properties import NOT_BACKED_UP, not_backed_up, storable
 
 
@@ -194,7 +195,7 @@ class CreateSnapshot(Effect):
     def perform(self, o: BackupObserved, context: TickContext, memory: BackupMemory) -> BackupMemory:
         backup_id = known(memory.backup_id)
         fields = _marks(o, backup_id)
-        if memory.transport is Transport.CEPH and not known(o.source).encrypted:  # it may have been retyped
+        if traits_of(memory.transport).opens_storage and not known(o.source).encrypted:  # it may have been retyped
             fields["metadata"][intents.CREATOR_TAG] = o.identity.uid
         with _way_out_of_quota(memory):
             created = context.cinder.create_snapshot(self.volume_id, name=intents.snapshot_name(backup_id), **fields)
@@ -309,8 +310,8 @@ def _way_out_of_quota(memory: BackupMemory) -> Iterator[None]:
     try:
         yield
     except OverQuota as error:
-        is_ceph = memory.transport is Transport.CEPH
-        needed = "1 more snapshot and" if is_ceph else "1 more volume, 1 more snapshot and 2 times"
+        needs_volume = not traits_of(memory.transport).opens_storage
+        needed = "1 more volume, 1 more snapshot and 2 times" if needs_volume else "1 more snapshot and"
         error.message += (
             f". While it runs, a backup needs quota for {needed}"
             f" {known(memory.source).size_gib} GiB in the project. Free some or ask for more"

@@ -1,7 +1,7 @@
 """Deals with what version 0.1.0 left in a bank, or still writes at a site that is not upgraded.
 
     objects without a second copy   no loss; maintenance writes the copy            `SingleCopies`, bank.maintenance.repair
-    tombstones without a cause      deletions without a roll                        `second_copies`, bank.maintenance.references
+    tombstones without a cause      deletions without a deletion record             `second_copies`, bank.maintenance.compat
     proofs                          a difference becomes the report of a drill      `take_over_proofs`
 
 Its JSON objects have no `sum`, which tells them from those of all later releases.
@@ -39,7 +39,7 @@ class SingleCopies:
         self._backups: dict[SealKey, bool] = {}
 
     def of_backup(self, key: SealKey) -> bool:
-        """Return True when version 0.1.0 sealed this backup, and none of its objects has a second copy."""
+        """Return True when version 0.1.0 committed this backup, and none of its objects has a second copy."""
         if key not in self._backups:
             prefixes = layout.seal_prefix(*key.session), layout.backup_prefix(*key)
             self._backups[key] = self._has_old_seal(key) and is_empty(self._store, *map(layout.second, prefixes))
@@ -81,7 +81,7 @@ def has_its_tomb(store: ObjectStore, known: Inventory, session: SessionRef) -> b
 
 
 def second_copies(store: ObjectStore, known: Inventory) -> Iterator[str]:
-    """Yield the second copies of the backups that version 0.1.0 has deleted; they need not wait for a roll.
+    """Yield the second copies of the backups that version 0.1.0 has deleted; they need not wait for a deletion record.
 
     It does not know them. So it deletes the tombstone after 30 days, and they would be a backup again.
     """

@@ -31,7 +31,6 @@ from cinderbank.facts import JobFailed, TransferSucceeded
 from cinderbank.jobs import heap_trimming
 from cinderbank.jobs.credential_renewal import keys_in
 from cinderbank.jobs.job import MAX_MESSAGE_CHARACTERS, Job, JobAccess, Result, load, tell, termination_message
-from cinderbank.ports.ceph import RbdVolume
 from cinderbank.ports.cloud import ImageData, KeyManager
 from cinderbank.ports.jobs import (
     BackupTransfer,
@@ -135,8 +134,6 @@ MOST_OF_OTHERS_BYTES = 512 << 20
 """Limits the memory that is reserved, which is more than is used: it includes the stack of each thread."""
 CHUNKS = 32
 """The default limit is raised by the size of this many chunks."""
-LIBRBD_BYTES = 256 << 20
-"""Additional memory for the stacks of librbd's threads, which have the default size."""
 STACK_BYTES = 1 << 20
 """With the default of 8 MiB, the threads for a distant object store would use up the memory limit."""
 
@@ -148,7 +145,7 @@ def _bound(job: Job) -> None:
     kind = type(job.request)
     chunks_bytes = CHUNKS * max(bank.chunk_bytes for bank in job.access.banks)
     max_bytes = MOST_BYTES.get(kind, MOST_OF_OTHERS_BYTES + chunks_bytes)
-    max_bytes += LIBRBD_BYTES if isinstance(volume_in(job.request), RbdVolume) else 0
+    max_bytes += volume.LIBRARY_BYTES if (volume := volume_in(job.request)) else 0
     _, hard_limit = resource.getrlimit(resource.RLIMIT_DATA)
     if hard_limit == resource.RLIM_INFINITY or hard_limit > max_bytes:
         resource.setrlimit(resource.RLIMIT_DATA, (max_bytes, max_bytes))

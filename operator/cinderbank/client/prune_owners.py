@@ -1,14 +1,4 @@
-"""Decides which backups of a site `bank prune` may delete. Pure functions.
-
-| the backup was made | it is pruned |
-|---|---|
-| without Kubernetes, in this project | always |
-| without Kubernetes, in another project | with --adopt, once that project has made no backup for SILENT_AFTER |
-| by `bank import` on this host | always |
-| by `bank import` on another host | never: most hosts import only now and then, so silence proves nothing |
-| by an operator | with --adopt, once no other cluster is active and no other namespace of this one owns it |
-| by a release that recorded no owner | while neither an operator nor another project is active |
-"""
+"""Decides which backups `bank prune` may delete, by the table in docs/reference/policies.md#ownership."""
 
 from __future__ import annotations
 

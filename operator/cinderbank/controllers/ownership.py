@@ -3,17 +3,9 @@
 The owner of a backup is the namespace whose uid is in its manifest. The status of an object proves nothing, because a
 copy of the cluster has the same one.
 
-| the manifest names | the backup may be deleted |
-|---|---|
-| this namespace | always |
-| another namespace | if it was adopted, and no other writer is active |
-| no namespace, or it cannot be read | if no other writer is active |
-
-Another writer is a cluster that has written its marker under the site's name within a day, or another namespace of this
-cluster that has made the backup or has a VolumeBackup for it. A cluster that has run at the same time as this one is not
-its predecessor, so its silence more likely means an outage: it counts for as long as its marker is kept, except for a
-backup without an owner that is younger than its VolumeBackup. Nothing is stored about an adoption, so an owner that comes
-back is protected again.
+docs/reference/policies.md#ownership has the table of who may delete. A cluster that has run at the same time as this one
+is not its predecessor, so its silence more likely means an outage: it counts as active for as long as its marker is kept.
+Nothing is stored about an adoption, so an owner that comes back is protected again.
 """
 
 from __future__ import annotations

@@ -33,7 +33,6 @@ from pydantic_core import from_json
 
 from cinderbank.errors import InvalidSpec, Unavailable
 from cinderbank.facts import JobFailed, JobRunning, TransferProgress, TransferSucceeded
-from cinderbank.ports.ceph import RbdVolume
 from cinderbank.ports.jobs import (
     CheckEnded,
     CheckProgress,
@@ -211,8 +210,8 @@ class Job(
     def secrets(self) -> Iterator[str]:
         """Yield the secrets of the access, and the Ceph keys of the request."""
         yield from self.access.secrets()
-        if isinstance(volume := volume_in(self.request), RbdVolume):
-            yield from (cluster.key for cluster in volume.clusters)
+        if volume := volume_in(self.request):
+            yield from volume.secrets()
 
 
 def load(path: Path) -> Job:

@@ -55,6 +55,7 @@ from cinderbank.policy.volume_selection import (
     read_run_label,
 )
 from cinderbank.runs.intents import LOST
+from cinderbank.runs.transport.traits import traits_of
 
 RPO = "policy_rpo_seconds"
 OLDEST_POINT = "policy_oldest_recovery_point_timestamp_seconds"
@@ -237,7 +238,7 @@ def _child(run: Run) -> Child | None:
         point_at=_point_at(status.snapshot_taken_at, run_at, ended_at),
         ended_at=ended_at or (stuck.at if stuck and stuck.at != EPOCH else None),
         hold=spec.hold,
-        encrypted=source is not None and source.encrypted and status.transport != "Device",
+        encrypted=source is not None and source.encrypted and not traits_of(status.transport).sees_plaintext,
         bank=sys.intern(spec.bank_ref.name),
         stored=None if site is None or backup_id is None else (site, BackupId(backup_id)),
         reason=_reason(run) if has_reason else "",

@@ -35,7 +35,6 @@ from cinderbank.facts import ImageFacts, SnapshotFacts, VolumeFacts
 from cinderbank.logs import redact
 from cinderbank.runs.image_format import IMAGE_FORMAT_REFUSED
 
-
 TEXT_LIMIT = 400
 """An error message quotes at most this many characters of a service's text."""
 

@@ -49,3 +49,8 @@ class RbdVolume:
     snapshot_id: SnapshotId | None = None
     reads_everything: bool = False
     """True if a backup must not rely on stamps."""
+    LIBRARY_BYTES = 256 << 20
+    """The job's additional memory, for the stacks of librbd's threads, which have the default size."""
+
+    def secrets(self) -> list[str]:
+        return [cluster.key for cluster in self.clusters]

@@ -22,6 +22,7 @@ from cinderbank.runs.image_format import fallback
 from cinderbank.runs.intents import DRILL_TAG, RESTORE_TAG, drill_volume_name
 from cinderbank.runs.state import Outcome, Phase, Transport, known
 from cinderbank.runs.steps import Conclude, Effect, FallBack, Step, TickContext
+from cinderbank.runs.transport.traits import traits_of
 
 NOT_REPORTED = "DifferenceNotReported"
 MOST_TRIES = 100
@@ -102,7 +103,7 @@ def with_drill_images(seen: RestoreObserved, context: TickContext) -> RestoreObs
         if volume.name == intents.drill_volume_name(uid) and intents.DRILL_TAG in volume.metadata
     ]
     seen, name = replace(seen, volumes=volumes), intents.drill_image_name(uid)
-    if seen.memory.transport is Transport.CEPH and intents.find(seen.memory, intents.DRILL_IMAGE) is None:
+    if traits_of(seen.memory.transport).opens_storage and intents.find(seen.memory, intents.DRILL_IMAGE) is None:
         return seen
     return if_readable(seen, lambda o: replace(o, drill_images=context.glance.images_named(name)), "image")
 

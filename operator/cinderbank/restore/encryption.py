@@ -24,6 +24,7 @@ from cinderbank.runs.rules import before_fresh_try, paced, remove_failed, settli
 from cinderbank.runs.state import Transport, TransportChoice, known
 from cinderbank.runs.steps import BackOff, DeleteImage, DeleteSecret, Effect, Step, TickContext
 from cinderbank.runs.transport.device import why_no_device
+from cinderbank.runs.transport.traits import traits_of
 
 
 @dataclass(frozen=True, slots=True)
@@ -165,7 +166,7 @@ def encrypted_transport(request: RestoreRequest) -> TransportChoice:
             " it, or check its data in the bank with a BankCheck of level Full",
             reason="EncryptedVolume",
         )
-    if request.transport in (Transport.QCOW2, Transport.DEVICE):
+    if request.transport is Transport.QCOW2 or traits_of(request.transport).sees_plaintext:
         raise InvalidSpec(
             f"the backup is the ciphertext of an encrypted volume, and spec.transport is {request.transport}: Cinder "
             "creates such volumes only from raw images. Set Raw or Auto in a new VolumeRestore",

@@ -20,9 +20,10 @@ from cinderbank.runs import intents
 from cinderbank.runs.quota import Behind, Need, Part, Question, Shortage, Standing
 from cinderbank.runs.retry import NO_TRANSFER_SLOT
 from cinderbank.runs.rules import L, age_seconds
-from cinderbank.runs.state import Memory, Observed, Transport
+from cinderbank.runs.state import Memory, Observed
 from cinderbank.runs.steps import BackOff, Step, TickContext, Wait
 from cinderbank.runs.transport.device import MoveVolume
+from cinderbank.runs.transport.traits import traits_of
 
 WAITING_FOR_QUOTA = "WaitingForQuota"
 QUOTA_TOO_SMALL = "QuotaTooSmall"
@@ -64,7 +65,7 @@ def standing_of(need: Need, memory: Memory, now: datetime) -> Standing:
 
 def by_project(standing: Standing, memory: Memory, project: str) -> dict[str, Standing]:
     """Return the quota state for the run's own project, and for the nodes' project if its volume moves there."""
-    if memory.nodes_project is None or memory.transport is not Transport.DEVICE:
+    if memory.nodes_project is None or not traits_of(memory.transport).attaches_volume:
         return {project: standing}
     need, is_moved = standing.need, intents.is_done(memory, intents.MOVE)
     at_nodes = _as_guest(standing)

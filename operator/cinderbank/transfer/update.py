@@ -7,12 +7,11 @@ from contextlib import suppress
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.data.reader import BackupReader
 from cinderbank.errors import DataCorrupt, Permanent
-from cinderbank.facts import Device, TransferSucceeded
+from cinderbank.facts import TransferSucceeded
 from cinderbank.ports.jobs import UpdateTransfer
 from cinderbank.transfer.progress import ProgressMeter
 from cinderbank.transfer.restore import opened_backup
-from cinderbank.transfer.transport.ceph import CephTransport
-from cinderbank.transfer.transport.device import DeviceTransport
+from cinderbank.transfer.transport.registry import open_direct_transport
 from cinderbank.transfer.transport.update import DiskUpdate
 
 
@@ -22,7 +21,7 @@ def run_update(transfer: UpdateTransfer, bank: StoredBank, meter: ProgressMeter)
     with opened_backup(bank, transfer.site, transfer.backup_id) as reader:
         if (size_bytes := reader.geometry.size_bytes) > target.size_bytes:
             raise DataCorrupt(f"backup {transfer.backup_id} has {size_bytes} bytes, and the volume {target.size_bytes}")
-        transport = DeviceTransport(target) if isinstance(target, Device) else CephTransport(target)
+        transport = open_direct_transport(target)
         result = transport.update(transfer, DiskUpdate(reader, _base(transfer, bank), meter, transfer.sample))
     return TransferSucceeded(meter.now(), reader.manifest.description.content_hash, update=result)
 

@@ -32,14 +32,9 @@ from cinderbank.bank import layout
 from cinderbank.bank.format.records import VOID, Cause, DeletionRecord
 from cinderbank.bank.layout import SealKey, SessionRef
 from cinderbank.bank.maintenance import repair
+from cinderbank.bank.maintenance.compat import ROLL_NOT_DUE
 from cinderbank.bank.maintenance.deletion import Plan, Planner, Sweeper
-from cinderbank.bank.maintenance.references import (
-    DEAD_AFTER,
-    ENDED_KEPT,
-    ROLL_NOT_DUE,
-    ChunkReferences,
-    ReferenceScanner,
-)
+from cinderbank.bank.maintenance.references import DEAD_AFTER, ENDED_KEPT, ChunkReferences, ReferenceScanner
 from cinderbank.bank.metadata import inventory, state
 from cinderbank.bank.metadata.inventory import Inventory, Volume
 from cinderbank.bank.metadata.keyring import Keyring

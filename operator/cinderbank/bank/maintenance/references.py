@@ -11,9 +11,6 @@ lists what it needs, or still open with bases that do. These may also be deleted
 When a backup is missing or cannot be read, all chunks that it might need are kept. These are in its own volume only. A
 backup that exists (`state.exists`) keeps what it needs despite any deletion record: it may have been undeleted.
 
-Version 0.1.0 ("legacy") wrote no deletion records, so its deletions count as interrupted ones. Its tombstone next to a
-VOID commit record and a manifest is no deletion: that session counts as pinned (`BankInventory.voided`).
-
 A bitmap marks the chunks that live backups name. A chunk has the same number (its position in the volume) in every
 backup that uses it; packs and block hashes count as chunks. So all backups of a volume are processed together, one
 *window* of numbers at a time. Memory holds one window: a bit for each number and attempt (128 KiB for 4 TiB of volume).
@@ -31,7 +28,6 @@ from datetime import datetime, timedelta
 import numpy as np
 import numpy.typing as npt
 
-from cinderbank.bank import compat as bank_compat
 from cinderbank.bank import layout
 from cinderbank.bank.format.crypto import OTHER_BANK
 from cinderbank.bank.format.index import FLAG_HOLE, GROUP_CHUNKS, Geometry, Numbers, columns, named_objects
@@ -39,6 +35,7 @@ from cinderbank.bank.format.index_parts import read_part_body
 from cinderbank.bank.format.manifest import PartRef
 from cinderbank.bank.format.records import SEAL_VOID, Cause, DeletionRecord, Tombstone
 from cinderbank.bank.layout import SealKey, SessionRef
+from cinderbank.bank.maintenance.compat import ROLL_NOT_DUE, LegacyDeletions
 from cinderbank.bank.metadata import state
 from cinderbank.bank.metadata.inventory import Inventory, Volume, make_roll, write_roll
 from cinderbank.bank.metadata.keyring import Keyring, keys_of_backup
@@ -156,12 +153,6 @@ ENDED_KEPT = timedelta(days=30)
 """How long the chunks of an ended session, and a backup's chunks that its manifest does not name, are kept. A bank that
 is being copied may lack a commit record, and `repair` may have committed the manifest of another attempt."""
 
-ROLL_NOT_DUE = (
-    "cinderbank 0.1.0 has deleted backups of this volume. Their chunks are freed 30 days after its last"
-    " deletion at this site, or by `cinderbank bank delete` for each of them"
-)
-"""The only reason for keeping chunks that is not a fault and requires no action."""
-
 
 @dataclass(slots=True)
 class ChunkReferences:
@@ -178,7 +169,7 @@ class ChunkReferences:
     undeleted: set[BackupId] = field(default_factory=set)
     """Backups that exist despite a deletion record: their objects were brought back without the tombstone."""
     unrolled: set[BackupId] = field(default_factory=set)
-    """Sessions that version 0.1.0 has deleted or discarded, and that no deletion record lists as deleted."""
+    """Deleted sessions for which no deletion record was ever written (`LegacyDeletions`)."""
 
     @property
     def freeable(self) -> set[BackupId]:
@@ -198,7 +189,9 @@ class ReferenceScanner:
     _deleting: frozenset[BackupId] = frozenset()
     _: KW_ONLY
     finishes: bool = False
-    _waiting_sites: dict[str, bool] = field(default_factory=dict, init=False)
+
+    def __post_init__(self) -> None:
+        self._legacy = LegacyDeletions(self._store, self._inventory, self._is_old)
 
     def needs(self, volume: Volume, sessions: Iterable[BackupId]) -> ChunkReferences:
         """Classify the sessions of a volume. `sessions` are those that have stored objects. Raises Unsupported for an
@@ -210,15 +203,14 @@ class ReferenceScanner:
         records = [DeletionRecord(record.live | refs.undeleted, record.over) for record in stored_records]
         recorded = {each for record in records for each in record.deleted}
         reasons: list[str] = []
-        voided = {key.backup_id for key in known.voided if (key.site, key.volume_id) == volume}
-        unrecorded = (stored - recorded).union(*(record.live for record in stored_records)) - self._deleting - voided
-        refs.unrolled = {each for each in unrecorded if self._is_of_first_release(SessionRef(site, each))}
+        unrecorded = (stored - recorded).union(*(record.live for record in stored_records)) - self._deleting
+        refs.unrolled = self._legacy.among(volume, unrecorded)
         waiting = stored & (recorded | refs.unrolled)
         if refs.unrolled and (legacy := self._first_roll(volume, refs.unrolled, reasons)) is not None:
             records.append(legacy)
-        for session in sorted(stored - waiting - voided):
+        for session in sorted(stored - waiting):
             key = SealKey(site, session, volume_id)
-            if SessionRef(site, session) not in known.tombs and session not in self._deleting:
+            if not (known.is_deleted(key) if key.session in known.tombs else session in self._deleting):
                 continue
             if self._never_lent(key):
                 refs.ended.add(session)
@@ -341,16 +333,11 @@ class ReferenceScanner:
                 log.info("a deletion record could not be written: %s", error.message)
         return make_roll(self._store, *volume, deleted)[0]
 
-    def _is_of_first_release(self, session: SessionRef) -> bool:
-        return bank_compat.has_its_tomb(self._store, self._inventory, session)
-
     def _first_roll(self, volume: Volume, deleted: Set[BackupId], reasons: list[str]) -> DeletionRecord | None:
-        """Return a record for deletions by version 0.1.0. While it might omit a backup, append to `reasons` instead."""
-        site = volume[0]
-        is_young = not all(self._is_old(self._inventory.tombs[SessionRef(site, each)]) for each in deleted)
-        if is_young or self._site_waits(site):
+        """Return a record for `LegacyDeletions`. While it might omit a backup, append to `reasons` instead."""
+        if not self._legacy.is_record_due(volume[0], deleted):
             reasons.append(ROLL_NOT_DUE)
-        elif (stray := self._stray(volume)) is not None:
+        elif (stray := self._legacy.find_stray(volume, self._existing)) is not None:
             reasons.append(_not_known(volume, stray))
         else:
             try:
@@ -358,23 +345,6 @@ class ReferenceScanner:
             except Conflict as error:
                 reasons.append(error.message)
         return None
-
-    def _site_waits(self, site: str) -> bool:
-        """Return True if version 0.1.0 may still run at this site. It frees its own chunks, and would invalidate a
-        deletion record: it deletes members of `live`, and later their tombstones."""
-        if site not in self._waiting_sites:
-            young = (each for each, at in self._inventory.tombs.items() if each.site == site and not self._is_old(at))
-            self._waiting_sites[site] = any(map(self._is_of_first_release, young))
-        return self._waiting_sites[site]
-
-    def _stray(self, volume: Volume) -> BackupId | None:
-        """Return a session that may be a backup of this volume, but that a new deletion record would omit because only
-        its commit record or its chunks remain."""
-        known = self._inventory
-        described = {key.session for key in (*known.parts, *known.seals)} | known.tombs.keys() | known.intents.keys()
-        unknown = {each.backup_id for each in known.sessions - described if each.site == volume[0]}
-        bare = {key.backup_id for key in known.seals.keys() - known.parts.keys() if (key.site, key.volume_id) == volume}
-        return min(unknown | self._existing(volume, bare), default=None)
 
     def _sort(self, key: SealKey, refs: ChunkReferences) -> None:
         """Add a session that was not deleted to `refs.committed` or `refs.ended` if its commit record is old."""
@@ -407,7 +377,7 @@ class ReferenceScanner:
         """Return why it is not known what all of these sessions need; empty when it is known."""
         for session in sorted(live):
             key = SealKey(volume[0], session, volume[1])
-            if key.session in self._inventory.tombs and key not in self._inventory.voided:
+            if self._inventory.is_deleted(key):
                 if self._never_lent(key):
                     continue
                 # A later deletion record replaces this one.

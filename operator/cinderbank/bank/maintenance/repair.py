@@ -43,6 +43,7 @@ from cinderbank.bank.format.records import (
     Tombstone,
 )
 from cinderbank.bank.layout import SealKey, SessionRef
+from cinderbank.bank.maintenance.compat import deletions_to_record, describe_voided
 from cinderbank.bank.maintenance.references import (
     DEAD_AFTER,
     ENDED_KEPT,
@@ -350,18 +351,6 @@ def _require_digest(name: str, digest: str, body: bytes) -> bytes:
     return body
 
 
-def _voided(key: SealKey) -> Defect:
-    """Describe a session that version 0.1.0 voided. It is never recommitted, as that version may be deleting it."""
-    args = f"{key.backup_id} FILE --site {key.site}"
-    problem = (
-        f"{key.backup_id} of site {key.site} has a manifest, but cinderbank 0.1.0 found no commit record and ended it;"
-        f" it may be a backup whose commit record was lost. `cinderbank bank export {args} --salvage` writes what is"
-        f" left of it. Its chunks are kept until `cinderbank bank delete {key.backup_id} --site {key.site} --yes`"
-        " deletes it"
-    )
-    return Defect(Kind.SEAL, layout.manifest(*key), problem, key, mendable=False)
-
-
 def mend_copies(store: ObjectStore, keys: Keyring | None = None) -> int:
     """Restore every copy that is lost, is archived, or has another size than the other one. Returns their number.
 
@@ -426,7 +415,8 @@ class Repair:
                 if (volume[0], each) not in alive and SealKey(volume[0], each, volume[1]) not in committed
             ]
             yield from self._of_volume(volume, sessions, inactive, scanner)
-        yield from map(_voided, sorted(known.voided))
+        for key in sorted(known.voided):
+            yield Defect(Kind.SEAL, layout.manifest(*key), describe_voided(key), key, mendable=False)
         yield from self._vanished()
         yield from self._readers(alive)
         for ref in sorted(unknown):
@@ -576,7 +566,7 @@ class Repair:
         deleted: set[BackupId] = set().union(*(record.over for record in records))
         for base in sorted(bases - deleted):
             base_key = SealKey(key.site, base, key.volume_id)
-            if base_key.session in self._known.tombs and base_key not in self._known.voided:
+            if self._known.is_deleted(base_key):
                 return f"backup {base}, whose chunks it reuses, was just deleted; run the repair again"
         if not bases & deleted:
             return ""
@@ -623,15 +613,11 @@ class Repair:
 
     def _roll(self, volume: Volume, uncovered: set[BackupId], inactive: list[BackupId]) -> Iterator[Defect]:
         """Find deleted backups whose deletion record is lost; with `mends`, write it. One that was never written is
-        left to garbage collection, unless version 0.1.0 omitted it and an `inactive` session needs it to commit."""
+        left to garbage collection."""
         site, volume_id = volume
         tombstones = {each: self._tombs.get(SessionRef(site, each)) for each in uncovered}
         lost = {each for each, tombstone in tombstones.items() if tombstone and tombstone.cause is Cause.DELETED}
-        legacy = {each for each, tombstone in tombstones.items() if tombstone and tombstone.cause is None}
-        legacy -= {key.backup_id for key in self._known.voided if key.site == site}
-        keys = (SealKey(site, each, volume_id) for each in inactive if (site, each) not in self._known.tombs)
-        if legacy and any(state.has_manifest(self._store, key) for key in keys):
-            lost |= legacy
+        lost |= deletions_to_record(self._store, self._known, volume, tombstones, inactive)
         if not lost:
             return
         session = min(lost)

@@ -27,6 +27,7 @@ from cinderbank.bank import layout
 from cinderbank.bank.format.records import MAX_ROLL_BYTES, Cause, DeletionRecord, Intent, Tombstone
 from cinderbank.bank.layout import SealKey, SessionRef
 from cinderbank.bank.metadata import state
+from cinderbank.bank.metadata.compat import is_voided
 from cinderbank.bank.store import redundancy
 from cinderbank.bank.store.interface import ObjectStore, for_each
 from cinderbank.errors import Conflict, DataCorrupt
@@ -156,8 +157,7 @@ class Inventory:
     intents: dict[tuple[str, str], Intent | None] = field(default_factory=dict)
     """By site and session or reader; None for an intent that cannot be read."""
     voided: set[SealKey] = field(default_factory=set)
-    """Sessions with a manifest that version 0.1.0 has ended, with a tombstone, because it found no commit record.
-    Nobody has deleted them, and they may be backups whose commit records were lost."""
+    """Sessions with a tombstone that nobody has deleted. They may be backups whose commit records were lost."""
     journals: set[SessionRef] | None = None
     """Sessions with a journal; None when journals were not listed."""
     stamps: dict[SealKey, list[str]] = field(default_factory=dict)
@@ -165,6 +165,9 @@ class Inventory:
 
     def is_open(self, session: SessionRef) -> bool:
         return session in self.intents
+
+    def is_deleted(self, key: SealKey) -> bool:
+        return key.session in self.tombs and key not in self.voided
 
     def pinned(self, volume: Volume) -> set[BackupId]:
         """Return the volume's pinned and `voided` backups, whose chunks are kept even if they have a tombstone."""
@@ -238,16 +241,8 @@ def _sessions_below(store: ObjectStore, site: str, folder: str) -> Iterator[Sess
 
 def _voided(store: ObjectStore, inventory: Inventory) -> Iterator[SealKey]:
     """Yield the sessions for `BankInventory.voided`. Sends a GET for each that has both a tombstone and parts."""
-
-    def is_voided(key: SealKey) -> bool:
-        with suppress(DataCorrupt):
-            tombstone = state.read_tomb(store, *key.session)
-            if tombstone is not None and tombstone.cause is None:
-                return state.was_voided(store, key) and state.has_manifest(store, key)
-        return False
-
     keys = [key for key in inventory.parts if key.session in inventory.tombs]
-    return compress(keys, for_each(is_voided, keys))
+    return compress(keys, for_each(partial(is_voided, store), keys))
 
 
 def _intents_of(store: ObjectStore, sites: Iterable[str]) -> dict[tuple[str, str], Intent | None]:

@@ -20,7 +20,7 @@ from cinderbank.kube.objects import Key, Raw
 from cinderbank.policy.volume_selection import POLICY_LABEL, RUN_LABEL
 from cinderbank.runs import intents
 from cinderbank.runs.quota_steps import QUOTA_TOO_SMALL
-from cinderbank.runs.state import Transport
+from cinderbank.runs.transport.traits import traits_of
 
 STUCK_FAILURES = 3
 STUCK_BACK_OFF = timedelta(seconds=15)
@@ -166,5 +166,5 @@ def _member(raw: Raw) -> Member:
         is_stuck=failures >= (1 if is_lasting else STUCK_FAILURES),
         set=memory,
         volume_type=(status.get("source") or {}).get("volumeType", ""),
-        needs_volume=status.get("transport") != Transport.CEPH,
+        needs_volume=not traits_of(status.get("transport")).opens_storage,
     )

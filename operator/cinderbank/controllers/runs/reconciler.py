@@ -69,8 +69,9 @@ from cinderbank.restore.steps import OnDelete, RestoreContext, RestoreMemory, Re
 from cinderbank.runs import intents
 from cinderbank.runs.reconcile import Kind, TickResult, tick, tick_blocked
 from cinderbank.runs.retry import NO_TRANSFER_SLOT
-from cinderbank.runs.state import Identity, M, Memory, Phase, Record, Transport
+from cinderbank.runs.state import Identity, M, Memory, Phase, Record
 from cinderbank.runs.steps import Idle, Offline, Records, TickContext
+from cinderbank.runs.transport.traits import traits_of
 
 log = logging.getLogger(__name__)
 
@@ -149,7 +150,7 @@ class Reconciler(ABC):
             stays = stays or has_created
         if stays:
             self._context.turns.enter(key, raw, has_turn=has_created)
-            if is_committed(memory) and memory.transport is Transport.DEVICE:
+            if is_committed(memory) and traits_of(memory.transport).attaches_volume:
                 self._context.turns.detaches(key)
         else:
             self._context.turns.leave(key)
@@ -415,7 +416,7 @@ class BackupReconciler(Reconciler):
         attempt, old_read, old_stored = self._counted.get(key.uid, (0, 0, 0))
         if attempt != before.transfer_attempt:
             old_read = old_stored = 0
-        read = (progress.bytes_read or 0) if before.transport is Transport.CEPH else progress.bytes_processed
+        read = (progress.bytes_read or 0) if traits_of(before.transport).skips_unchanged else progress.bytes_processed
         read, stored = max(read, old_read), max(progress.bytes_stored, old_stored)
         metrics.read_bytes.inc(read - old_read)
         metrics.stored_bytes.inc(stored - old_stored)

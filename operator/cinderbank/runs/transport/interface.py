@@ -4,7 +4,7 @@ A transport is one module of the same name in each of these packages. The last t
 
 | package | contains |
 |---|---|
-| runs/transport/ | the steps and rules that backups and restores share, if any |
+| runs/transport/ | the steps and rules that backups and restores share, if any, and an entry in traits.py |
 | backup/transport/ | a `BackupTransport` |
 | restore/transport/ | a `RestoreTransport`, also for drills |
 | transfer/transport/ | a `JobTransport`, which moves the data |

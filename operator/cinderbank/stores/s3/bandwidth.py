@@ -8,7 +8,6 @@ from collections.abc import Callable, Iterable, Iterator
 
 from cinderbank.bank.store.interface import Buffer
 
-
 PIECE_BYTES = 64 << 10
 """A body is sent in pieces of this size, so that no server waits long for the next one."""
 

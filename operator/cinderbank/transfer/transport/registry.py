@@ -20,8 +20,13 @@ def open_transport(
     key_manager: KeyManager | None = None,
     sleep: Callable[[float], None] = time.sleep,
 ) -> JobTransport:
-    if isinstance(data, RbdVolume):
-        return CephTransport(data, sleep)
-    if isinstance(data, Device):
-        return DeviceTransport(data)
+    if isinstance(data, RbdVolume | Device):
+        return open_direct_transport(data, sleep)
     return GlanceTransport(data.id if isinstance(data, ImageFacts) else data, glance, key_manager, sleep)
+
+
+def open_direct_transport(
+    volume: RbdVolume | Device, sleep: Callable[[float], None] = time.sleep
+) -> CephTransport | DeviceTransport:
+    """Return a transport that can also `update` a volume in place."""
+    return CephTransport(volume, sleep) if isinstance(volume, RbdVolume) else DeviceTransport(volume)
