@@ -60,7 +60,9 @@ def test_gc_force_deletes_any_share(s3, warned, capsys):
     bank.delete(SITE, BACKUP)
     bank.unpin(reader)
     assert cli.main(["bank", "gc", "--run"]) == 66
-    assert "deprecated" not in capsys.readouterr().err
+    refused = capsys.readouterr()
+    assert "deprecated" not in refused.err
+    assert "would be deleted" in refused.out
     assert warned("gc --run --force", "--max-delete-percent 100")["deletePercent"] == 100
     assert not any("/chunks/" in key for key in s3.store.objects)
 

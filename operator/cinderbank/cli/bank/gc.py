@@ -134,7 +134,7 @@ def _print_report(report: CollectReport) -> None:
         print()
     print(
         f"{report.freed_objects} objects, {shown_bytes(report.freed_bytes)}"
-        f" {'would be deleted' if report.dry_run else 'deleted'} "
+        f" {'would be deleted' if report.dry_run or report.refusal else 'deleted'} "
         f"({report.delete_percent:.1f} % of {report.chunks_seen} chunks); "
         f"{report.live_backups} backups are kept"
     )
