@@ -1,4 +1,4 @@
-{{/* What the Pods of the operator and of its jobs have in common. */}}
+{{/* Shared templates for the Pods of the operator and of its Jobs. */}}
 
 {{- define "cinderbank.labels" -}}
 app.kubernetes.io/name: cinderbank
@@ -31,12 +31,12 @@ annotations:
   {{- end }}
 {{- end }}
 
-{{- /* A value as a quoted text. Of a number Helm's own text may be 1e+06. */}}
+{{- /* Renders a value as a quoted string. Uses JSON for numbers, which Helm may otherwise format as 1e+06. */}}
 {{- define "cinderbank.text" -}}
 {{ kindIs "string" . | ternary . (toJson .) | quote }}
 {{- end }}
 
-{{- /* It ends with the volumes, to which the operator adds its own. */}}
+{{- /* The shared Pod spec. `volumes` comes last, so that the operator's Deployment can append its own. */}}
 {{- define "cinderbank.pod" -}}
 enableServiceLinks: false
 securityContext:
@@ -75,7 +75,7 @@ volumes:
 {{- end }}
 {{- end }}
 
-{{- /* It ends with the mounts, to which the operator adds its own. */}}
+{{- /* The shared container spec. `volumeMounts` comes last, so that the operator's Deployment can append its own. */}}
 {{- define "cinderbank.container" -}}
 image: {{ $tag := .Values.image.tag | default .Chart.AppVersion -}}
   {{ .Values.image.repository }}{{ hasPrefix "sha256:" $tag | ternary "@" ":" }}{{ $tag }}

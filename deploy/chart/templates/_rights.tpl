@@ -1,6 +1,6 @@
-{{/* What the optional rights and their admission policies have in common. */}}
+{{/* Shared templates for the optional permissions and their admission policies. */}}
 
-{{- /* An admission policy up to its validations, and its binding. Takes the root, its name, a resource and operations. */}}
+{{- /* Renders a binding and its admission policy, without validations. Takes the root, a name, a resource and operations. */}}
 {{- define "cinderbank.policy" -}}
 {{- $root := index . 0 -}}
 {{- $name := printf "%s.%s" (index . 1) $root.Release.Namespace -}}
@@ -31,7 +31,7 @@ spec:
     expression: request.userInfo.username == 'system:serviceaccount:{{ $root.Release.Namespace }}:cinderbank-operator'
 {{- end }}
 
-{{- /* Limits the right to create and delete PersistentVolumes. Takes the root and the name of the policy. */}}
+{{- /* Limits the permission to create and delete PersistentVolumes. Takes the root and the name of the policy. */}}
 {{- define "cinderbank.volumePolicy" -}}
 {{- $root := index . 0 -}}
 {{ include "cinderbank.policy" (list $root (index . 1) "persistentvolumes" "CREATE" "DELETE") }}
@@ -57,12 +57,12 @@ spec:
   two[0].all(key, key in {{ slice . 2 | toJson }} || (key in two[1] && two[0][key] == two[1][key])))
 {{- end }}
 
-{{- /* Gives the operator a ClusterRole in the whole cluster. Takes the root and its name. */}}
+{{- /* Binds a ClusterRole to the operator cluster-wide. Takes the root and the role's name. */}}
 {{- define "cinderbank.bindEverywhere" -}}
 {{ include "cinderbank.binding" (append . "") }}
 {{- end }}
 
-{{- /* The same, but only in the namespaces that it serves. */}}
+{{- /* Like `bindEverywhere`, but only in the namespaces that the operator serves. */}}
 {{- define "cinderbank.bindWhereServed" -}}
 {{- range $number, $namespace := (index . 0).Values.namespaces | default (list "") }}
 {{- if $number }}

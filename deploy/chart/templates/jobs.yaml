@@ -18,7 +18,7 @@ metadata:
   labels: {{- include "cinderbank.labels" . | nindent 4 }}
 template:
   metadata:
-    {{- /* An evicted transfer reads its whole volume again. A drain by a person still evicts it. */}}
+    {{- /* Keep autoscalers from evicting a transfer, which would read its whole volume again. A manual drain still evicts it. */}}
     {{- $annotations := dict "cluster-autoscaler.kubernetes.io/safe-to-evict" "false" "karpenter.sh/do-not-disrupt" "true" }}
     {{- include "cinderbank.podMetadata" (list . "jobs" "job" $annotations) | nindent 4 }}
   spec:

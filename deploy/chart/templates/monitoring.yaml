@@ -19,7 +19,7 @@ metadata:
   namespace: {{ .Release.Namespace }}
   labels: {{- merge (include "cinderbank.labels" . | fromYaml) .Values.monitoring.labels | toYaml | nindent 4 }}
 spec:
-  {{- /* Another operator of the cluster does not work for this one. */}}
+  {{- /* Match only this namespace, so that another installation's leader cannot hide an outage of this one. */}}
   {{- $ours := printf "cinderbank_leader{namespace=%q}" .Release.Namespace }}
   {{- .Files.Get "alerts.yaml" | replace "cinderbank_leader" $ours | nindent 2 }}
 {{- end }}

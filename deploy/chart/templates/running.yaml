@@ -6,7 +6,7 @@ metadata:
   namespace: {{ .Release.Namespace }}
   labels: {{- include "cinderbank.labels" . | nindent 4 }}
 {{- if and .Values.uninstallWarning (.Capabilities.APIVersions.Has "admissionregistration.k8s.io/v1/ValidatingAdmissionPolicy") }}
-{{- /* Not a hook: that needs a Pod, and so would keep an installation whose Pods cannot start from being removed. */}}
+{{- /* A Helm hook would need a Pod, and so would block the uninstall of a release whose Pods cannot start. */}}
 ---
 # Helm deletes the ConfigMap before this policy, and prints the warning of the API server.
 apiVersion: admissionregistration.k8s.io/v1

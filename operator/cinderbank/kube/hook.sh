@@ -2,10 +2,10 @@
 #
 #     sh -c 'eval "$0"' THIS_TEXT check|freeze|thaw FOLDER TOKEN HOOK TIMEOUT MAX_FREEZE BEFORE AFTER READY_LINE
 #
-# `check` runs no command of the hook and leaves nothing behind. It prints what would hinder a freeze, or `able`.
+# `check` runs no command of the hook and leaves nothing behind. It prints what would prevent a freeze, or `able`.
 # `freeze` starts a watchdog process, which runs BEFORE, waits for `thaw` or for MAX_FREEZE seconds, and runs AFTER.
 # Requests can be repeated. Each prints the state within two seconds: busy, running, frozen, or "ended [PROBLEM...]".
-# `freeze` prints "failed PROBLEM" while AFTER still runs, so that the other Pods do not stay frozen for that.
+# `freeze` prints "failed PROBLEM" while AFTER still runs, so that the other Pods can be thawed without waiting for it.
 
 # The arguments move into the environment. Otherwise a hook such as `pkill -STOP -f shop` would stop its own watchdog.
 if [ $# -gt 1 ]; then
@@ -16,13 +16,13 @@ fi
 request=$1 all=$HOOK_FOLDER/cinderbank-hook
 here=$all.$HOOK_TOKEN.$HOOK_NAME
 
-# Uptime, because the date may be changed.
+# clock: sets $now to the uptime in seconds, because the wall clock may jump.
 clock() { read -r now _ </proc/uptime; now=${now%.*}; }
 pause() { sleep 0.1 2>/dev/null || sleep 1; }
 has() { [ -e "$here/$1" ]; }
 problem() { echo "$*" >"$here/problem"; }
 
-# within SECONDS COMMAND...: true as soon as the command is.
+# within SECONDS COMMAND...: repeats the command until it succeeds. Fails after SECONDS.
 within() {
     clock
     limit=$((now + $1))
@@ -34,7 +34,7 @@ within() {
     done
 }
 
-# alive PID: also sets $parent and $started.
+# alive PID: true if the process exists and is not a zombie. Sets $parent and $started.
 alive() {
     read -r stat 2>/dev/null <"/proc/$1/stat" || return 1
     set -- ${stat##*) }
@@ -42,7 +42,7 @@ alive() {
     [ "$1" != Z ]
 }
 
-# stop PID: children first, so that their parent reaps them. PostgreSQL as PID 1 restarts if it reaps a killed process.
+# stop PID: kills children first, so that their parent reaps them. PostgreSQL as PID 1 restarts if it reaps a killed one.
 stop() {
     for _ in 1 2 3; do
         for path in /proc/[0-9]*; do
@@ -50,7 +50,7 @@ stop() {
         done
         alive "$1" || return 0
     done
-    # A killed fsfreeze still finishes its system call. AFTER must come later.
+    # Wait for the exit: a killed fsfreeze still finishes its system call, and AFTER must not run before that.
     if kill -9 "$1"; then while alive "$1"; do pause; done; fi
     pause
 }
@@ -108,7 +108,7 @@ run_session() {
     fi
 }
 
-# A BEFORE that has outlived its watchdog could freeze again behind AFTER.
+# Stops a BEFORE that has outlived its watchdog, because it could freeze the application again once AFTER has run.
 recover() {
     problem lost
     if runs command; then
@@ -132,7 +132,7 @@ detach() {
     note watchdog
 }
 
-# The AFTER of another set would end our freeze. This also deletes the folders of an hour ago.
+# True if another set's hook is active: its AFTER would end our freeze. Deletes folders that expired over an hour ago.
 is_busy() {
     for other in "$all".*; do
         case $other in "$all.$HOOK_TOKEN".*) continue ;; esac

@@ -1,117 +1,117 @@
-// The dialog of everything that changes something: the rights, a form, the plan, then the start.
+// The dialog for every mutation. It checks permissions, shows a form and then the plan, and starts the mutation.
 //
-// A deed has `title`, `subject`, `button` and these functions:
+// A mutation has `title`, `subject`, `button`, optionally `waiting` (progress text) and `isDangerous`, and these functions:
 //   prepare()     returns {refusal}, or {fields, skipsForm}
 //   plan(values)  returns {problem}, or {lines, effect, warnings, start}
 //   start()       returns {done, view, search}
 
-import { age, date, el, find, joined, notice, prose, whatToDo } from "./parts.js";
+import { age, date, el, find, joinParts, notice, prose, advice } from "./parts.js";
 
-const DONE_MS = 8000;
+const ANNOUNCEMENT_MS = 8000;
 
 const dialog = find("dialog");
 const form = find("form");
 const fieldset = find("fieldset");
 
-let deed;
+let mutation;
 let plan;
-let step = 0; // counts what was shown, so that a late answer never appears beside other values
-let doneTimer;
+let contentVersion = 0; // increases with each `show`, so that a late response never appears beside changed form values
+let announcementTimer;
 
 export const field = (label, name, value, attributes) =>
   el("label", label, el("input", { name, value: value ?? "", maxlength: 255, autocapitalize: "off", ...attributes }));
 export const checkbox = (label, name, checked) =>
   el("label.choice", el("input", { name, type: "checkbox" }, checked && { checked: "" }), label);
-export const credentials = (value) => field("Cloud credentials", "credentials", value, { required: "", placeholder: "SECRET/CLOUD" });
-export const more = (isOpen, fields, ...rest) =>
+export const credentialsField = (value) => field("Cloud credentials", "credentials", value, { required: "", placeholder: "SECRET/CLOUD" });
+export const moreOptions = (isOpen, fields, ...rest) =>
   el("details", isOpen && { open: "" }, el("summary", "More options"), el("div.fields", fields), rest);
 
 /** Shows a message for a few seconds. */
 export function announce(severity, text) {
   find("#done").replaceChildren(notice(severity, text));
-  clearTimeout(doneTimer);
-  doneTimer = setTimeout(() => find("#done").replaceChildren(), DONE_MS);
+  clearTimeout(announcementTimer);
+  announcementTimer = setTimeout(() => find("#done").replaceChildren(), ANNOUNCEMENT_MS);
 }
 
 /** Shows the contents below the form, and the button with this id. */
-function show(button, ...contents) {
-  step += 1;
+function show(buttonId, ...contents) {
+  contentVersion += 1;
   find("#plan").replaceChildren(el("div", contents));
-  find("#show-plan").hidden = button !== "show-plan";
-  find("#start").hidden = button !== "start";
+  find("#show-plan").hidden = buttonId !== "show-plan";
+  find("#start").hidden = buttonId !== "start";
 }
 
-/** Returns the answer; nothing after an error, which is shown with the button that `next` gives, or if the user has moved on. */
-async function ask(request, waiting, next) {
-  show(null, el("p.muted", waiting), el("progress", { "aria-label": waiting }));
-  find("#plan").focus(); // not a button: an Enter too many must not start anything
-  const asked = step;
+/** Returns the response, or undefined if the dialog has changed meanwhile or the request fails, which shows the error. */
+async function requestWithProgress(request, progressText, buttonAfterError) {
+  show(null, el("p.muted", progressText), el("progress", { "aria-label": progressText }));
+  find("#plan").focus(); // not a button, so that an extra Enter cannot start anything
+  const startVersion = contentVersion;
   try {
-    const answer = await request();
-    if (asked === step) return answer;
+    const response = await request();
+    if (startVersion === contentVersion) return response;
   } catch (error) {
-    if (asked === step) show(next(error), notice("bad", error.message));
+    if (startVersion === contentVersion) show(buttonAfterError(error), notice("bad", error.message));
   }
 }
 
 export async function openDialog(chosen) {
-  deed = chosen;
+  mutation = chosen;
   fieldset.replaceChildren();
   fieldset.disabled = false;
-  find("#title").textContent = deed.title;
-  find("#subject").textContent = deed.subject;
-  find("#start").textContent = deed.button;
-  find("#start").classList.toggle("bad", Boolean(deed.isGrave));
+  find("#title").textContent = mutation.title;
+  find("#subject").textContent = mutation.subject;
+  find("#start").textContent = mutation.button;
+  find("#start").classList.toggle("bad", Boolean(mutation.isDangerous));
   dialog.showModal();
-  const answer = await ask(deed.prepare, "Checking your permissions …", () => null);
-  if (!answer) return;
-  if (answer.refusal) return show(null, notice("warning", prose(answer.refusal)));
-  fieldset.append(...(answer.fields ?? []).filter(Boolean));
+  const response = await requestWithProgress(mutation.prepare, "Checking your permissions …", () => null);
+  if (!response) return;
+  if (response.refusal) return show(null, notice("warning", prose(response.refusal)));
+  fieldset.append(...(response.fields ?? []).filter(Boolean));
   show("show-plan");
-  if (answer.skipsForm) return form.requestSubmit();
+  if (response.skipsForm) return form.requestSubmit();
   form.querySelector("input").focus();
   form.querySelector("input").select();
 }
 
-/** Without the empty ones, which have defaults. */
-function values() {
+/** Returns the form's values by name. Omits empty ones, so that their defaults apply. */
+function formValues() {
   const inputs = [...fieldset.querySelectorAll("input")];
   return Object.fromEntries(inputs.map((it) => [it.name, it.type === "checkbox" ? it.checked : it.value]).filter(([, value]) => value));
 }
 
-function planned({ lines, effect, warnings }) {
-  const line = (value) => el("div", typeof value === "number" ? joined(date(value), age(value)) : value);
+function renderPlan({ lines, effect, warnings }) {
+  const line = (value) => el("div", typeof value === "number" ? joinParts(date(value), age(value)) : value);
   const shown = { ...lines, Context: find("#scope").dataset.context };
-  const filled = Object.entries(shown).map(([label, value]) => [label, [value].flat().filter(Boolean)]);
+  const entries = Object.entries(shown).map(([label, value]) => [label, [value].flat().filter(Boolean)]);
   return [
-    el("dl", filled.map(([label, all]) => all.length > 0 && [el("dt", label), el("dd", all.map(line))])),
-    el(deed.isGrave ? "p" : "p.muted", effect),
+    el("dl", entries.map(([label, all]) => all.length > 0 && [el("dt", label), el("dd", all.map(line))])),
+    el(mutation.isDangerous ? "p" : "p.muted", effect),
     warnings.map((text) => notice("warning", text)),
   ];
 }
 
 form.addEventListener("submit", async (event) => {
   event.preventDefault();
-  const answer = await ask(() => deed.plan(values()), deed.waiting ?? "Preparing the plan …", () => "show-plan");
-  if (answer?.problem) {
-    const { reason, message } = answer.problem;
-    show("show-plan", notice("bad", el("p", el("b", `${reason}: `), message), whatToDo(answer.problem)));
-  } else if (answer) {
-    plan = answer;
-    show("start", planned(plan));
+  const response = await requestWithProgress(() => mutation.plan(formValues()), mutation.waiting ?? "Preparing the plan …", () => "show-plan");
+  if (response?.problem) {
+    const { reason, message } = response.problem;
+    show("show-plan", notice("bad", el("p", el("b", `${reason}: `), message), advice(response.problem)));
+  } else if (response) {
+    plan = response;
+    show("start", renderPlan(plan));
   }
   find("footer").scrollIntoView({ block: "nearest" });
 });
 
 find("#start").addEventListener("click", async () => {
   fieldset.disabled = true;
-  // If the answer was lost, only the same plan is safe to start again.
-  const answer = await ask(plan.start, "Starting …", (error) => (error.isFinal ? "show-plan" : "start"));
+  // If the response was lost, only the same plan is safe to start again.
+  const response = await requestWithProgress(plan.start, "Starting …", (error) => (error.isFinal ? "show-plan" : "start"));
   fieldset.disabled = false;
-  if (!answer) return;
+  if (!response) return;
   dialog.close();
-  announce("good", answer.done);
-  if (answer.view) location.hash = new URLSearchParams({ view: answer.view, search: answer.search });
+  announce("good", response.done);
+  if (response.view) location.hash = new URLSearchParams({ view: response.view, search: response.search });
 });
 
 form.addEventListener("input", () => show("show-plan"));

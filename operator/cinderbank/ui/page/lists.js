@@ -1,55 +1,55 @@
-// How each list of ui/lists.py looks, and which buttons its rows have.
+// The columns and row buttons of each list in ui/lists.py.
 
-import { history, inWords, legend, strip } from "./backup_history.js";
-import { age, date, due, el, joined, number, prose, size, whatToDo } from "./parts.js";
+import { historyChart, describeMarks, legend, historyStrip } from "./backup_history.js";
+import { age, date, formatDue, el, joinParts, number, prose, size, advice } from "./parts.js";
 
-export const address = (place) => `#${new URLSearchParams(place)}`;
-export const link = (place, ...contents) => el("a", { href: address(place), "data-key": address(place) }, contents);
+export const address = (route) => `#${new URLSearchParams(route)}`;
+export const link = (route, ...contents) => el("a", { href: address(route), "data-key": address(route) }, contents);
 
 const badge = (severity, text) => el(`span.badge.${severity}`, text);
 const lines = (first, second) => [el("div", first), second && el("small", second)];
-const when = (unixTime) => lines(age(unixTime), unixTime && date(unixTime));
-const claim = (row) => row.claim && `PVC ${row.claim}`;
+const ageAndDate = (unixTime) => lines(age(unixTime), unixTime && date(unixTime));
+const pvcLabel = (row) => row.claim && `PVC ${row.claim}`;
 const health = (fault, good) => (fault ? badge("bad", fault) : badge("good", good));
-const named = (row) => row.volume || row.volumeID;
+const volumeName = (row) => row.volume || row.volumeID;
 const origin = (row) => row.origin && el("small.origin", row.origin);
-const noCeph = (row) => row.noCeph && el("div", el("small", `Ceph transport not used: ${row.noCeph}`));
+const noCephNote = (row) => row.noCeph && el("div", el("small", `Ceph transport not used: ${row.noCeph}`));
 const missedChange = (row) => row.missedChange && el("div", lines(badge("warning", "Change missed"), row.missedChange));
-const volumeLink = (row, key, text = named(row)) => el("a", {
+const volumeLink = (row, key, text = volumeName(row)) => el("a", {
   href: address({ view: "volume", namespace: row.namespace, id: row.volumeID }),
-  "data-key": joined(row.namespace, row.volumeID, key),
+  "data-key": joinParts(row.namespace, row.volumeID, key),
 }, el("b", text));
 
-/** The plan of the restore has all of them in full. */
-const newer = ([first, ...more]) => first && el("small.newer", first, more.length > 0 && ` (and ${more.length} more)`);
+/** Shows the first warning about newer backups, and counts the rest. The restore plan shows them all in full. */
+const newerWarning = ([first, ...more]) => first && el("small.newer", first, more.length > 0 && ` (and ${more.length} more)`);
 
-/** It opens this deed of mutations.js, or files.js. `subject` must not change with time, or the button would be replaced under a click. */
-function button(text, deed, subject, about) {
+/** Returns a button that opens a mutation or the file browser. `subject` must be stable, or a refresh could replace the button mid-click. */
+function button(text, mutation, subject, description) {
   const data = JSON.stringify(subject);
-  return el("button", text, { "aria-label": `${text} ${about}`, "data-deed": deed, "data-subject": data, "data-key": deed + data });
+  return el("button", text, { "aria-label": `${text} ${description}`, "data-deed": mutation, "data-subject": data, "data-key": mutation + data });
 }
 
 const buttons = (...all) => all.flat().some(Boolean) && el("div.buttons", all);
 
-function backupButton(text, deed, backup) {
+function backupButton(text, mutation, backup) {
   const { namespace, bank, site, backupID, name, volume, volumeID, claim, time, own, fault, isNewest } = backup;
   const subject = { namespace, bank, site, backupID, name, volume, volumeID, claim, time, own, fault, isNewest };
-  return button(text, deed, subject, `${named(backup)} as of ${date(time)}`);
+  return button(text, mutation, subject, `${volumeName(backup)} as of ${date(time)}`);
 }
 
 const objectButton = (text, { namespace, what, name }) => button(text, text.toLowerCase(), { namespace, what, name }, `${what} ${name}`);
-const mayBeRetried = (run) => run.what !== "check" && ["Failed", "Canceled"].includes(run.phase);
+const canRetry = (run) => run.what !== "check" && ["Failed", "Canceled"].includes(run.phase);
 
 function volumeButtons(row) {
   const subject = { namespace: row.namespace, volume: row.volume, volumeID: row.volumeID };
   return buttons(
-    row.own && !row.policy && button("Protect", "protect", subject, named(row)),
-    row.own && button("Back up", "backup", subject, named(row)),
+    row.own && !row.policy && button("Protect", "protect", subject, volumeName(row)),
+    row.own && button("Back up", "backup", subject, volumeName(row)),
     row.newest && backupButton("Restore", "restore", { ...row.newest, isNewest: true }));
 }
 
 function policyButtons({ namespace, name, suspended }) {
-  const change = (text, deed) => button(text, deed, { namespace, name }, `policy ${name}`);
+  const change = (text, mutation) => button(text, mutation, { namespace, name }, `policy ${name}`);
   return buttons(
     change("Run now", "run"),
     suspended ? change("Resume", "resume") : change("Suspend", "suspend"),
@@ -57,13 +57,13 @@ function policyButtons({ namespace, name, suspended }) {
     objectButton("Delete", { namespace, name, what: "policy" }));
 }
 
-/** Returns a function that shows rows. `columns` has a function for each heading. `folded` may return one line that replaces a row's cells. */
-function table(columns, folded) {
+/** Returns a function that renders rows. `columns` has a function per heading. `foldRow` may return one line that replaces a row's cells. */
+function table(columns, foldRow) {
   const cells = (row) => Object.entries(columns).map(([label, cell]) => el("td", { "data-label": label }, cell(row)));
-  const wide = (line) => line && el("tr.folded", el("td", { colspan: Object.keys(columns).length }, line));
+  const fullWidthRow = (line) => line && el("tr.folded", el("td", { colspan: Object.keys(columns).length }, line));
   return (rows) => el("table",
     el("thead", el("tr", Object.keys(columns).map((label) => el("th", { scope: "col" }, label)))),
-    el("tbody", rows.map((row) => wide(folded?.(row)) || el("tr", cells(row)))));
+    el("tbody", rows.map((row) => fullWidthRow(foldRow?.(row)) || el("tr", cells(row)))));
 }
 
 function progress(run) {
@@ -74,13 +74,13 @@ function progress(run) {
   ];
 }
 
-const runs = table({
+const runTable = table({
   Operation: (row) => lines([`${row.what} `, el("b", row.volume)], `${row.namespace}/${row.name}`),
   Phase: (row) => badge({ Completed: "good", Failed: "bad" }[row.phase] ?? "neutral", row.phase),
-  Progress: (row) => [progress(row), noCeph(row), missedChange(row)],
+  Progress: (row) => [progress(row), noCephNote(row), missedChange(row)],
   Time: (row) => lines(age(row.time), row.running ? "created" : "finished"),
   Action: (row) => row.phase !== "Deleting" && buttons(
-    mayBeRetried(row) && objectButton("Retry", row),
+    canRetry(row) && objectButton("Retry", row),
     objectButton(row.running && row.what !== "check" ? "Cancel" : "Delete", row)),
 });
 
@@ -90,65 +90,65 @@ function problem(group) {
     el("h3", badge("bad", group.reason), " ", prose(group.meaning)),
     el("ul", group.objects.map((each) => el("li",
       el("div",
-        el("small", joined(`${each.what} ${each.namespace}/${each.name}`, each.volume, each.time && age(each.time))),
+        el("small", joinParts(`${each.what} ${each.namespace}/${each.name}`, each.volume, each.time && age(each.time))),
         each.message),
-      mayBeRetried(each) && buttons(objectButton("Retry", each))))),
+      canRetry(each) && buttons(objectButton("Retry", each))))),
     more > 0 && el("p", link({ view: "problems", search: group.reason }, `and ${number(more)} more`)),
-    whatToDo(group));
+    advice(group));
 }
 
 const lock = (row) => row.lockedUntil && el("small", `${row.locked ? "Locked until" : "Lock expired"} ${date(row.lockedUntil)}`);
-const access = (bank) => joined(bank.readOnly && "Read-only", bank.at && `point-in-time view of ${date(bank.at)}`, bank.lock && `Object Lock: ${bank.lock}`);
+const access = (bank) => joinParts(bank.readOnly && "Read-only", bank.at && `point-in-time view of ${date(bank.at)}`, bank.lock && `Object Lock: ${bank.lock}`);
 
-const whereItIs = (row) => joined(claim(row), row.namespace, row.site, row.volumeID.slice(0, 8));
-const backedUpBy = (row) => joined(`${number(row.backups)} backup${row.backups === 1 ? "" : "s"}`, row.policy && `policy ${row.policy}`);
+const volumeLocation = (row) => joinParts(pvcLabel(row), row.namespace, row.site, row.volumeID.slice(0, 8));
+const backupSummary = (row) => joinParts(`${number(row.backups)} backup${row.backups === 1 ? "" : "s"}`, row.policy && `policy ${row.policy}`);
 
-const superseded = (row) => row.superseded && badge("plain", "Superseded");
+const supersededBadge = (row) => row.superseded && badge("plain", "Superseded");
 
-/** A restored volume has a generated name in Cinder, so the line prefers the name of its PVC. */
+/** Returns one line for a superseded volume. Prefers the PVC's name, because a restored volume has a generated name in Cinder. */
 const supersededLine = (row) => row.superseded && [
-  superseded(row), " ", volumeLink(row, "", row.claim.replace(/^.*?\//, "") || named(row)), " ",
-  joined(row.namespace, row.site, row.volumeID.slice(0, 8), backedUpBy(row), row.newest && `newest ${age(row.newest.time)}`),
+  supersededBadge(row), " ", volumeLink(row, "", row.claim.replace(/^.*?\//, "") || volumeName(row)), " ",
+  joinParts(row.namespace, row.site, row.volumeID.slice(0, 8), backupSummary(row), row.newest && `newest ${age(row.newest.time)}`),
 ];
 
-/** The head of the view of one volume. */
-export function volume(row) {
+/** Returns the header and history chart of a volume's detail view. */
+export function volumeHeader(row) {
   return el("section", { id: "volume" },
     el("header",
-      el("div", el("h2", named(row), " ", badge(row.severity, row.state), " ", superseded(row)),
-        el("small", joined(claim(row), `namespace ${row.namespace}`, row.volumeID, backedUpBy(row))), origin(row), newer(row.warnings)),
+      el("div", el("h2", volumeName(row), " ", badge(row.severity, row.state), " ", supersededBadge(row)),
+        el("small", joinParts(pvcLabel(row), `namespace ${row.namespace}`, row.volumeID, backupSummary(row))), origin(row), newerWarning(row.warnings)),
       volumeButtons(row)),
-    el("div.card", history(row.nights)),
+    el("div.card", historyChart(row.nights)),
     legend("The bars show how much data each day's backups added to the bank."));
 }
 
-/** `early` shows the rows while only a part of the objects is read. That would give wrong verdicts, such as "No backup". */
+/** `early` replaces `show` until all objects are loaded, because partial data would give wrong states, such as "No backup". */
 export const LISTS = {
   problems: { title: "Problems", empty: "No problem is reported.", show: (rows) => rows.map(problem), early: null },
-  running: { title: "Running", empty: "Nothing is running.", show: runs },
-  activity: { title: "Activity", empty: "There are no backups, restores or checks.", show: runs },
+  running: { title: "Running", empty: "Nothing is running.", show: runTable },
+  activity: { title: "Activity", empty: "There are no backups, restores or checks.", show: runTable },
   volumes: {
     title: "Volumes",
     empty: "No volume is known yet. Choose Back up or Protect beside a bank in the overview.",
     show: table({
-      Volume: (row) => [lines(volumeLink(row), whereItIs(row)), origin(row), newer(row.warnings)],
-      State: (row) => lines(badge(row.severity, row.state), backedUpBy(row)),
-      "Newest backup": (row) => row.newest && [when(row.newest.time), row.warnings.length > 0 && badge("warning", "Not the newest")],
-      History: (row) => strip(row.nights),
+      Volume: (row) => [lines(volumeLink(row), volumeLocation(row)), origin(row), newerWarning(row.warnings)],
+      State: (row) => lines(badge(row.severity, row.state), backupSummary(row)),
+      "Newest backup": (row) => row.newest && [ageAndDate(row.newest.time), row.warnings.length > 0 && badge("warning", "Not the newest")],
+      History: (row) => historyStrip(row.nights),
       Action: volumeButtons,
     }, supersededLine),
-    early: table({ Volume: (row) => lines(volumeLink(row), whereItIs(row)), State: () => el("span.muted", "Not known yet") }),
+    early: table({ Volume: (row) => lines(volumeLink(row), volumeLocation(row)), State: () => el("span.muted", "Not known yet") }),
     legend: () => legend("History has one column per day. Rows from the top: backup, consistent, checked, drill (restore test)."),
   },
   backups: {
     title: "Backups",
     empty: "There are no backups yet.",
     show: table({
-      Volume: (row) => [lines(volumeLink(row, joined(row.bank, row.backupID)), joined(claim(row), row.namespace, row.backupID)), origin(row)],
-      State: (row) => [lines(health(row.fault, "Ready"), inWords(row.proofs)), missedChange(row)],
-      Snapshot: (row) => [when(row.time), el("div", lock(row))],
-      Bank: (row) => lines(joined(row.bank, row.site),
-        joined(row.sizeGiB && size(row.sizeGiB * 2 ** 30), row.readBytes !== null && `${size(row.readBytes)} read`,
+      Volume: (row) => [lines(volumeLink(row, joinParts(row.bank, row.backupID)), joinParts(pvcLabel(row), row.namespace, row.backupID)), origin(row)],
+      State: (row) => [lines(health(row.fault, "Ready"), describeMarks(row.proofs)), missedChange(row)],
+      Snapshot: (row) => [ageAndDate(row.time), el("div", lock(row))],
+      Bank: (row) => lines(joinParts(row.bank, row.site),
+        joinParts(row.sizeGiB && size(row.sizeGiB * 2 ** 30), row.readBytes !== null && `${size(row.readBytes)} read`,
           row.storedBytes !== null && `${size(row.storedBytes)} stored`)),
       Action: (row) => buttons(
         !row.fault && row.claim.startsWith(`${row.namespace}/`) && backupButton("Roll back", "rollback", row),
@@ -162,11 +162,11 @@ export const LISTS = {
     empty: "There is no policy. Choose Protect beside a volume.",
     show: table({
       Policy: (row) => [
-        lines(el("b", row.name), joined(row.namespace, `bank ${row.bank}`, row.manager && `managed by ${row.manager}`)),
+        lines(el("b", row.name), joinParts(row.namespace, `bank ${row.bank}`, row.manager && `managed by ${row.manager}`)),
         el("small", `Selects ${row.selects}`),
       ],
       State: (row) => lines(badge(row.severity, row.state), `${number(row.covered)} of ${number(row.selected)} volumes backed up`),
-      "Next run": (row) => (row.nextRun ? lines(due(row.nextRun), date(row.nextRun)) : "–"),
+      "Next run": (row) => (row.nextRun ? lines(formatDue(row.nextRun), date(row.nextRun)) : "–"),
       Schedule: (row) => [lines(el("span", { title: row.schedule }, row.runs), row.timeZone), el("small", `Keeps ${row.keeps}`)],
       Action: policyButtons,
     }),
@@ -176,19 +176,19 @@ export const LISTS = {
     optional: true,
     empty: "There is no standby. `cinderbank standby` creates one.",
     show: table({
-      Standby: (row) => lines(el("b", row.name), joined(row.namespace, `follows ${row.site}`)),
+      Standby: (row) => lines(el("b", row.name), joinParts(row.namespace, `follows ${row.site}`)),
       State: (row) => lines(health(row.fault, "Ready"), row.fault && row.message),
       Volumes: (row) => `${number(row.readyVolumes)} of ${number(row.volumes)} ready`,
-      "Oldest data (lag)": (row) => when(row.oldestSnapshotAt),
+      "Oldest data (lag)": (row) => ageAndDate(row.oldestSnapshotAt),
     }),
   },
   banks: {
     title: "Banks",
     empty: "There is no bank. `cinderbank init` creates one.",
     show: table({
-      Bank: (row) => lines(el("b", row.name), joined(row.namespace, row.site)),
+      Bank: (row) => lines(el("b", row.name), joinParts(row.namespace, row.site)),
       State: (row) => lines(health(row.fault, "Ready"), access(row)),
-      Backups: (row) => lines(number(row.backups), joined(row.stored, row.syncedAt && `synced ${age(row.syncedAt)}`)),
+      Backups: (row) => lines(number(row.backups), joinParts(row.stored, row.syncedAt && `synced ${age(row.syncedAt)}`)),
       "Copied to": (row) => lines(row.copyTo ?? "–", row.uncopied && `${number(row.uncopied)} not copied yet`),
       Action: ({ namespace, name, readOnly }) => !readOnly && buttons(
         button("Protect…", "protect", { namespace, bank: name }, `a volume with bank ${name}`),

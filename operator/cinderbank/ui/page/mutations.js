@@ -1,20 +1,20 @@
-// The deeds of ui/mutations.py, for dialog.js: what each is called, and its form.
+// The titles and forms of the mutations in ui/mutations.py, for dialog.js.
 
-import { checkbox, credentials, field, more } from "./dialog.js";
+import { checkbox, credentialsField, field, moreOptions } from "./dialog.js";
 import { call, el } from "./parts.js";
-import { ofBackup, restore } from "./restore.js";
+import { describeBackup, restore } from "./restore.js";
 
-/** `form` gets the suggested values. Without one, the plan comes at once. */
-function asking(request, looks, form = () => ({ skipsForm: true })) {
+/** Returns a mutation that the server plans. `form` receives the suggested values. Without `form`, the plan is shown at once. */
+function serverMutation(request, appearance, form = () => ({ skipsForm: true })) {
   return {
-    ...looks,
+    ...appearance,
     async prepare() {
       const { refusal, values } = await call("offer", request);
       return refusal ? { refusal } : form(values);
     },
     async plan(values) {
-      const answer = await call("propose", { ...request, ...values });
-      return { ...answer, start: () => call("confirm", { plan: answer.plan }) };
+      const response = await call("propose", { ...request, ...values });
+      return { ...response, start: () => call("confirm", { plan: response.plan }) };
     },
   };
 }
@@ -22,39 +22,39 @@ function asking(request, looks, form = () => ({ skipsForm: true })) {
 const REQUIRED = { required: "" };
 const COUNT = { inputmode: "numeric", pattern: "[0-9]*", placeholder: "none" };
 
-/** Of a row of the volumes. That of a bank has no volume, so the user names one. */
-function ofVolume(deed, { namespace, volume, volumeID, bank }, looks, form) {
-  const title = `${looks.verb} ${volume || volumeID || "a volume"}`;
+/** Returns a mutation for the volume of a row. A bank's row has no volume, so the form asks for one. */
+function volumeMutation(kind, { namespace, volume, volumeID, bank }, appearance, form) {
+  const title = `${appearance.verb} ${volume || volumeID || "a volume"}`;
   const name = () => !volumeID && field("Name or ID of the Cinder volume", "volume", "", REQUIRED);
-  const place = (values) => more(!values.bank || !values.credentials, [field("Bank", "bank", values.bank, REQUIRED), credentials(values.credentials)]);
-  return asking({ deed, namespace, volume: volumeID, bank }, { title, subject: `Namespace ${namespace}`, ...looks }, (values) => {
+  const bankOptions = (values) => moreOptions(!values.bank || !values.credentials, [field("Bank", "bank", values.bank, REQUIRED), credentialsField(values.credentials)]);
+  return serverMutation({ deed: kind, namespace, volume: volumeID, bank }, { title, subject: `Namespace ${namespace}`, ...appearance }, (values) => {
     const { fields = [], skipsForm } = form(values);
-    return { fields: [name(), ...fields, place(values)], skipsForm };
+    return { fields: [name(), ...fields, bankOptions(values)], skipsForm };
   });
 }
 
-function ofObject(deed, verb, isGrave) {
+function objectMutation(kind, verb, isDangerous) {
   return ({ namespace, what, name }) => {
     const noun = what === "point" ? "backup" : what;
-    return asking({ deed, namespace, what, name }, { title: `${verb} this ${noun}?`, subject: `Namespace ${namespace}`, button: `${verb} ${noun}`, isGrave });
+    return serverMutation({ deed: kind, namespace, what, name }, { title: `${verb} this ${noun}?`, subject: `Namespace ${namespace}`, button: `${verb} ${noun}`, isDangerous });
   };
 }
 
-function ofPolicy(deed, { namespace, name }, verb, looks, form) {
-  return asking({ deed, namespace, name }, { title: `${verb} policy ${name}`, subject: `Namespace ${namespace}`, button: `${verb} policy`, ...looks }, form);
+function policyMutation(kind, { namespace, name }, verb, appearance, form) {
+  return serverMutation({ deed: kind, namespace, name }, { title: `${verb} policy ${name}`, subject: `Namespace ${namespace}`, button: `${verb} policy`, ...appearance }, form);
 }
 
 function edit(row) {
-  let offered;
+  let current;
   const input = (label, name, attributes) =>
-    name in offered.form && field(label, name, offered.form[name], { maxlength: 1000, placeholder: "none", ...attributes });
-  const deed = ofPolicy("edit", row, "Edit", { button: "Save policy", isGrave: true }, (values) => {
-    offered = values;
+    name in current.form && field(label, name, current.form[name], { maxlength: 1000, placeholder: "none", ...attributes });
+  const mutation = policyMutation("edit", row, "Edit", { button: "Save policy", isDangerous: true }, (values) => {
+    current = values;
     return {
       fields: [
         el("div.fields", input("Schedule (cron)", "schedule", REQUIRED), input("Time zone", "timeZone", { placeholder: "Etc/UTC" })),
         el("div.fields.counts", ["Last", "Hourly", "Daily", "Weekly", "Monthly", "Yearly"].map((it) => input(`Keep ${it.toLowerCase()}`, `keep${it}`, COUNT))),
-        more(false, [
+        moreOptions(false, [
           input("Keep all within, such as 3d", "keepWithin"),
           input("RPO (maximum backup age), such as 26h", "rpo"),
           input("PVC labels, such as app=db", "labels"),
@@ -64,25 +64,25 @@ function edit(row) {
       ],
     };
   });
-  // The dialog leaves out empty fields. Here they remove a setting.
-  const form = (values) => Object.fromEntries(Object.keys(offered.form).map((name) => [name, values[name] ?? ""]));
-  return { ...deed, plan: (values) => deed.plan({ version: offered.version, form: form(values) }) };
+  // The dialog omits empty fields. Add them back, because an empty value removes a setting.
+  const form = (values) => Object.fromEntries(Object.keys(current.form).map((name) => [name, values[name] ?? ""]));
+  return { ...mutation, plan: (values) => mutation.plan({ version: current.version, form: form(values) }) };
 }
 
 export const MUTATIONS = {
   restore,
   edit,
-  run: (row) => ofPolicy("run", row, "Run"),
-  suspend: (row) => ofPolicy("suspend", row, "Suspend", { isGrave: true }),
-  resume: (row) => ofPolicy("resume", row, "Resume"),
-  retry: (row) => ofObject("retry", "Retry", row.what === "restore")(row), // it may swap the volumes of live claims
-  cancel: ofObject("cancel", "Cancel", true),
-  delete: ofObject("delete", "Delete", true),
+  run: (row) => policyMutation("run", row, "Run"),
+  suspend: (row) => policyMutation("suspend", row, "Suspend", { isDangerous: true }),
+  resume: (row) => policyMutation("resume", row, "Resume"),
+  retry: (row) => objectMutation("retry", "Retry", row.what === "restore")(row), // a restore may replace the volumes of PVCs in use
+  cancel: objectMutation("cancel", "Cancel", true),
+  delete: objectMutation("delete", "Delete", true),
 
-  backup: (row) => ofVolume("backup", row, { verb: "Back up", button: "Start backup" },
+  backup: (row) => volumeMutation("backup", row, { verb: "Back up", button: "Start backup" },
     (values) => ({ skipsForm: row.volumeID && values.bank && values.credentials })),
 
-  protect: (row) => ofVolume("protect", row, { verb: "Protect", button: "Create policy" }, (values) => ({
+  protect: (row) => volumeMutation("protect", row, { verb: "Protect", button: "Create policy" }, (values) => ({
     fields: [
       field("Policy name", "name", values.name, { maxlength: 63, placeholder: "based on the volume name" }),
       el("div.fields",
@@ -98,17 +98,17 @@ export const MUTATIONS = {
 
   rollback(row) {
     const { namespace, bank, site, backupID } = row;
-    const looks = {
+    const appearance = {
       title: `Roll back PVC ${row.claim}`,
-      subject: ofBackup(row),
+      subject: describeBackup(row),
       button: "Roll back and restart",
       waiting: "The operator is checking the backups, the PVCs and the cloud …",
-      isGrave: true,
+      isDangerous: true,
     };
-    return asking({ deed: "rollback", namespace, bank, site, backupID }, looks, (values) => ({
+    return serverMutation({ deed: "rollback", namespace, bank, site, backupID }, appearance, (values) => ({
       fields: [
         field("Other PVCs to roll back to the same backup run", "others", values.others, { maxlength: 2000, placeholder: "none" }),
-        more(!values.credentials, credentials(values.credentials)),
+        moreOptions(!values.credentials, credentialsField(values.credentials)),
       ],
     }));
   },

@@ -1,32 +1,32 @@
-// What the lists and the dialog share: requests, elements, and the formats of times and sizes.
+// Helpers for the lists and dialogs: requests, elements, and formatting of times and sizes.
 
 export const find = (selector) => document.querySelector(selector);
 
-/** Calls an action of ui/actions.py. Throws an Error with a message for the user; with `isFinal` if a repeat is no use. */
+/** Calls an action of ui/actions.py. Throws an Error with a message for the user, and `isFinal` if a retry cannot help. */
 export async function call(action, request, secret = localStorage.token) {
-  let response, answer;
+  let response, body;
   try {
     response = await fetch(`api/${action}`, {
       method: "POST",
       headers: { Authorization: `Bearer ${secret}` },
       body: JSON.stringify(request),
-      keepalive: action === "close_files", // also from a tab that is being closed
+      keepalive: action === "close_files", // lets the request outlive a closing tab
       signal: action === "view" ? AbortSignal.timeout(15_000) : null,
     });
-    answer = await response.json();
+    body = await response.json();
   } catch {
     throw new Error("The command `cinderbank ui` is not responding. If it has exited, start it again and open its link.");
   }
-  if (!response.ok) throw Object.assign(new Error(answer.error), { isFinal: response.status === 422 });
-  return answer;
+  if (!response.ok) throw Object.assign(new Error(body.error), { isFinal: response.status === 422 });
+  return body;
 }
 
-const SVG = ["svg", "g", "rect", "path", "title"];
+const SVG_TAGS = ["svg", "g", "rect", "path", "title"];
 
 /** Makes an element such as "p.muted". An object sets attributes. A string becomes a text node, never HTML. */
 export function el(selector, ...contents) {
   const [tag, ...classes] = selector.split(".");
-  const element = SVG.includes(tag) ? document.createElementNS("http://www.w3.org/2000/svg", tag) : document.createElement(tag);
+  const element = SVG_TAGS.includes(tag) ? document.createElementNS("http://www.w3.org/2000/svg", tag) : document.createElement(tag);
   element.classList.add(...classes);
   for (const content of contents.flat(Infinity).filter(Boolean)) {
     if (content.constructor !== Object) element.append(content);
@@ -35,12 +35,12 @@ export function el(selector, ...contents) {
   return element;
 }
 
-/** Shows `words` as code. Only for our own texts: a command in a hostile message must not look like advice. */
+/** Renders text in backticks as code. Only for our own texts: a command in a hostile message must not look like advice. */
 export const prose = (text) => text.split("`").map((part, index) => (index % 2 ? el("code", part) : part));
 
 export const notice = (severity, ...contents) => el(`div.notice.${severity}`, contents);
-export const whatToDo = ({ action }) => action && el("p", el("b", "What to do: "), prose(action));
-export const joined = (...parts) => parts.filter(Boolean).join(" · ");
+export const advice = ({ action }) => action && el("p", el("b", "What to do: "), prose(action));
+export const joinParts = (...parts) => parts.filter(Boolean).join(" · ");
 export const number = (value) => value?.toLocaleString("en") ?? "–";
 
 export function size(bytes) {
@@ -54,7 +54,7 @@ const DATE = new Intl.DateTimeFormat("en-GB", {
 
 export const date = (unixTime) => (unixTime ? DATE.format(unixTime * 1000) : "an unknown time");
 
-function span(minutes) {
+function formatMinutes(minutes) {
   if (minutes < 120) return `${minutes} min`;
   return minutes < 48 * 60 ? `${Math.floor(minutes / 60)} hours` : `${Math.floor(minutes / 1440)} days`;
 }
@@ -63,11 +63,11 @@ export function age(unixTime) {
   if (!unixTime) return "–";
   const minutes = Math.floor((Date.now() / 1000 - unixTime) / 60);
   if (minutes < -5) return "in the future";
-  return minutes < 1 ? "just now" : `${span(minutes)} ago`;
+  return minutes < 1 ? "just now" : `${formatMinutes(minutes)} ago`;
 }
 
-export function due(unixTime) {
+export function formatDue(unixTime) {
   const minutes = Math.ceil((unixTime - Date.now() / 1000) / 60);
-  if (minutes > 0) return `in ${span(minutes)}`;
+  if (minutes > 0) return `in ${formatMinutes(minutes)}`;
   return minutes > -5 ? "now" : `due ${age(unixTime)}`;
 }

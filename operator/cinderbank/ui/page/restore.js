@@ -1,38 +1,38 @@
-// A restore, as a deed of dialog.js.
+// The restore mutation, for dialog.js.
 
-import { checkbox, credentials, field, more } from "./dialog.js";
-import { call, date, joined, size } from "./parts.js";
+import { checkbox, credentialsField, field, moreOptions } from "./dialog.js";
+import { call, date, joinParts, size } from "./parts.js";
 
-const AS_IT_WAS = { placeholder: "as in the backup" };
+const AS_IN_BACKUP = { placeholder: "as in the backup" };
 
-export const ofBackup = (row) => joined(`Backup of ${date(row.time)}`, `site ${row.site}`, `bank ${row.namespace}/${row.bank}`);
+export const describeBackup = (row) => joinParts(`Backup of ${date(row.time)}`, `site ${row.site}`, `bank ${row.namespace}/${row.bank}`);
 
 export function restore(row) {
   const { namespace, bank, site, backupID, name } = row;
   const backup = { namespace, bank, site, backupID, name };
   return {
     title: `Restore ${row.volume || row.volumeID}`,
-    subject: row.isNewest ? joined("Newest backup", `site ${site}`, `bank ${namespace}/${bank}`) : ofBackup(row),
+    subject: row.isNewest ? joinParts("Newest backup", `site ${site}`, `bank ${namespace}/${bank}`) : describeBackup(row),
     button: "Start restore",
     waiting: "The operator is checking the backup and the cloud …",
 
     async prepare() {
-      const answer = await call("prepare", backup);
-      if (!answer.allowed) {
+      const response = await call("prepare", backup);
+      if (!response.allowed) {
         return { refusal: `You may not create restores in namespace ${namespace}. Ask for the ClusterRole \`cinderbank-edit\` there.` };
       }
       // Two volumes with one name would make backups by name ambiguous.
       const newName = row.own && row.volume ? `${[...row.volume].slice(0, 240).join("")}-restored` : "";
       const options = [
-        field("Volume type", "volumeType", "", AS_IT_WAS),
-        field("Availability zone", "zone", "", AS_IT_WAS),
+        field("Volume type", "volumeType", "", AS_IN_BACKUP),
+        field("Availability zone", "zone", "", AS_IN_BACKUP),
         field("PersistentVolumeClaim", "claim", "", { placeholder: "none" }),
-        credentials(answer.credentials),
+        credentialsField(response.credentials),
       ];
       const salvage = checkbox("Salvage: restore zeros in place of missing or damaged data", "salvage");
       const keepStandby = checkbox("Practice restore: do not take a standby volume", "keepStandby");
-      const isOpen = !answer.credentials || row.fault;
-      return { fields: [field("Name of the new volume", "name", newName, AS_IT_WAS), more(isOpen, options, [salvage, keepStandby])] };
+      const isOpen = !response.credentials || row.fault;
+      return { fields: [field("Name of the new volume", "name", newName, AS_IN_BACKUP), moreOptions(isOpen, options, [salvage, keepStandby])] };
     },
 
     async plan(values) {
@@ -40,8 +40,8 @@ export function restore(row) {
       if (problem) return { problem };
       return {
         lines: {
-          "New volume": joined(plan.target, size(plan.sizeBytes)),
-          "Type and zone": joined(plan.type, plan.zone),
+          "New volume": joinParts(plan.target, size(plan.sizeBytes)),
+          "Type and zone": joinParts(plan.type, plan.zone),
           PVC: plan.claim,
           Cloud: plan.cloud,
           Credentials: values.credentials,
