@@ -43,7 +43,13 @@ class Suite:
 
 
 SUITES = {
-    "style": Suite([[str(BIN / "ruff"), "check", "."], [str(BIN / "ruff"), "format", "--check", "."]]),
+    "style": Suite(
+        [
+            [str(BIN / "ruff"), "check", "."],
+            [str(BIN / "ruff"), "format", "--check", "."],
+            [sys.executable, "-m", "tests.vocabulary"],
+        ]
+    ),
     "layers": Suite([[str(BIN / "lint-imports"), "--no-logo"]]),
     "types": Suite([[str(BIN / "mypy")]]),
     "core": Suite([pytest("core", *ON_ALL_CORES)]),

@@ -1,4 +1,4 @@
-"""Runs the commands of the README's first screen as they are written."""
+"""Runs the commands of the README's quick start without a cloud as they are written."""
 
 import os
 import subprocess

@@ -11,7 +11,7 @@ from pathlib import Path
 import yaml
 
 from tests import nightly, suites
-from tests.bench import names, report
+from tests.bench import names, report, tables
 from tests.bench.measurement import summary
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -64,58 +64,29 @@ def test_the_source_files_that_the_manual_names_exist() -> None:
     assert [(page, path) for page, path in named if not any((top / path).exists() for top in tops)] == []
 
 
-# Patterns that tell from the titles of a column and a row which measurement a cell of the README shows.
-TOOLS = {
-    "Ceph": names.OWN_CEPH,
-    "Device": names.OWN,
-    "Glance": names.OWN_GLANCE,
-    "zlib": names.ZLIB,
-    "zstd": names.ZSTD,
-}
-ACTIONS = {
-    "(first|full) backup": names.FULL,
-    "without changes|unchanged": names.INCREMENTAL,
-    r"\b1 %": names.ONE_PERCENT,
-    "restore": names.RESTORE,
-}
-CASES = {r"\b2 GiB.*half": "half", r"\b8 GiB|^(?!.*GiB)": names.LARGE}
+def test_the_readme_has_one_table_of_times_which_is_that_of_the_benchmark() -> None:
+    found = re.findall(r"(?m)(?:^\|.*\n)+", (ROOT / "README.md").read_text())
+    headline = tables.blanks("headline", report.read(ROOT / "docs"))["seconds"]
+    assert [each.strip() for each in found if re.search(r"\d s\** \|", each)] == [headline]
 
 
-def look_up(title: str, patterns: dict[str, str]) -> str:
-    found = [name for pattern, name in patterns.items() if re.search(pattern, title, re.IGNORECASE)]
-    assert len(found) == 1, f"{title!r} must match exactly one of {list(patterns)}"
-    return found[0]
-
-
-def times_in(table: str) -> dict[tuple[str, str, str], int | None]:
-    """Return the seconds in a Markdown table by action, tool and case. Only the best time of a row may be bold."""
-    (_, *tools), _, *rows = (line.strip("|").split("|") for line in table.splitlines())
-    times = {}
-    for title, *cells in rows:
-        row = [None if "\N{EN DASH}" in cell else int(cell.strip(" *").removesuffix(" s")) for cell in cells]
-        for tool, cell, seconds in zip(tools, cells, row, strict=True):
-            assert "**" not in cell or seconds == min(filter(None, row)), title
-            times[look_up(title, ACTIONS), look_up(tool, TOOLS), look_up(title, CASES)] = seconds
-    assert len(times) == len(rows) * len(tools)
-    return times
-
-
-def test_each_table_of_times_in_the_readme_agrees_with_one_run_of_the_benchmark() -> None:
-    readme, results = (ROOT / "README.md").read_text(), report.read(ROOT / "docs")
-    runs = [*([part] for part in results.values()), [results["ceph"], results["transports"]]]
-    tables = [each for each in re.findall(r"(?m)(?:^\|.*\n)+", readme) if re.search(r"\d s\** \|", each)]
-    assert tables
-    dates = set()
-    for shown in map(times_in, tables):
-        comparisons = []
-        for run in runs:
-            measured = [each for part in run for each in part.measurements]
-            recorded = {key: round(it.median) if (it := summary(measured, *key)) else None for key in shown}
-            comparisons.append((recorded, run))
-        closest, run = max(comparisons, key=lambda each: len(each[0].items() & shown.items()))
-        assert shown == closest
-        dates |= {part.began[:10] for part in run}
-    assert set(re.findall(r"`make bench[^.]*?(\d{4}-\d\d-\d\d)", readme)) <= dates
+def test_the_figures_on_the_first_screen_are_measured() -> None:
+    screen, results = (ROOT / "README.md").read_text().partition("\n## ")[0], report.read(ROOT / "docs")
+    ratios, headline = report.as_json(results)["ratios"], results["headline"].measurements
+    workloads = names.PG_LIGHT, names.PG_ZIPF, names.PG_HEAVY
+    saved = [100 - 100 / ratios[f"night_{each}_vs_cinder_backup"] for each in workloads]
+    [file] = (each for each in results["files"].measurements if each.case == names.file_system_case("ext4", 100))
+    figures = [
+        *(
+            f"{summary(headline, names.ONE_PERCENT, it, names.LARGE).median:.0f} s"
+            for it in (names.OWN_CEPH, names.ZSTD)
+        ),
+        f"{min(saved):.0f} to {max(saved):.0f} %",
+        f"{summary(results['standby'].measurements, names.RESTORE, names.OWN_CEPH, names.LARGE).median:.1f} s",
+        f"{ratios['standby_failover_vs_cinder_backup_zstd']:.0f} times",
+        f"{file.counts[names.FETCHED_BYTES] / tables.MIB:.1f} MiB",
+    ]
+    assert [each for each in figures if f" {each}" not in screen] == []
 
 
 def test_the_page_on_security_names_every_resource_that_a_role_opens() -> None:

@@ -122,3 +122,13 @@ def test_the_folders_of_unit_tests_mirror_the_source() -> None:
     folders = {path.parent.relative_to(unit) for path in unit.rglob("test_*.py")}
     places = (ROOT / "operator/cinderbank", ROOT / "tests", ROOT)
     assert [each for each in folders if not any((place / each).is_dir() for place in places)] == []
+
+
+def test_only_the_transport_packages_name_a_transport() -> None:
+    """Other code uses runs/transport/traits.py. runs/state.py defines the names."""
+    by_name = r'Transport\.(CEPH|DEVICE|GLANCE)\b|[=!]= "(Ceph|Device|Glance)"|\b(Ceph|Device|Glance)Transport\b'
+    by_type = r"isinstance\(.*, (RbdVolume|Device)\)"
+    modules = {str(path.relative_to(ROOT / "operator/cinderbank")): path for path in SOURCES}
+    found = [name for name, path in modules.items() if re.search(f"{by_name}|{by_type}", path.read_text())]
+    # ports/jobs.py tells the job runner which device to attach.
+    assert [name for name in found if not re.search("transport/|compat", name)] == ["ports/jobs.py", "runs/state.py"]

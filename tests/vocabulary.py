@@ -1,0 +1,116 @@
+"""Refuses retired words in the names and the prose of the source and the manual: `python -m tests.vocabulary`.
+
+Text in backticks and code blocks is exempt, so that prose can cite a released name or a stored key.
+"""
+
+import ast
+import io
+import re
+import sys
+import tokenize
+from pathlib import Path
+
+ROOT = Path(__file__).parents[1]
+KEPT_NAMES = ROOT / "tests/releases/kept_names.list"
+GENERATED_PAGE = "custom-resources.md"
+"""Its prose is checked in the docstrings from which it is generated. It also lists released column titles."""
+RETIRED = {
+    r"(?<!volume )claims?(?! refs?\b| templates?\b)": "PVC",
+    r"tick(s|ed|ing)?": "reconciliation",
+    r"(un)?seal(s|ed|ing)?": "commit record, commit (or encrypt)",
+    r"swap(s|ped|ping)?(?! space| partition)": "rollback, replacement",
+    r"(unrolled|rolls?)(?!( \S+){0,4} (back|out)\b)": "deletion record",
+    r"tombs?|(en)?tombed": "tombstone",
+    r"(?<!garbage )collection": "garbage collection, gc",
+    r"borrow\w*|lend(s|ing|ers?|able)?|lent": "reuse, reusable",
+    r"(?<!in )flight": "pool",
+    r"pace": "concurrency",
+    r"shelf|shelves|recall": "volume listing, search cache",
+    r"deeds?": "mutation",
+    r"(?<!style )sheets?": "plan table",
+    r"turns(?!( \S+){0,9} (into|on|off|out)\b)": "queue",
+    r"room": "free quota, memory or space",
+    r"(?<!every )(?<!at )nights?": "daily or incremental backup",
+    r"rights": "permissions",
+    r"(?<!key )rings?|rig": "test suite, test environment",
+    r"takers?": "the restore that requests the lease",
+    r"pass(ed|es)? over": "skipped",
+    r"(is|are|not|stays?) whole": "intact, complete",
+    r"beside the store": "with a nearby object store",
+}
+"""Each retired word, and what to write instead."""
+PATTERN = re.compile(r"\b(?:" + "|".join(f"(?P<w{n}>{word})" for n, word in enumerate(RETIRED)) + r")\b", re.I)
+CITED = re.compile(r"```.*?```|`[^`]*`|\]\([^)]*\)|<[^<>\n]*>|(?<![\w-])--[\w-]+|(?<!\S)\S*\w[./]\w\S*", re.S)
+"""Code, link targets, HTML tags, options, paths and dotted names."""
+
+
+def retired_in_prose(text, first_line=1):
+    """Yields the line, the word and its replacement."""
+    prose = CITED.sub(lambda cited: "_" * len(cited[0]), text).replace("\n", " ").replace("-", " ")
+    for found in PATTERN.finditer(prose):
+        # A phrase such as "garbage collection" can be broken by a line break and its indentation.
+        before = " ".join(prose[max(0, found.start() - 40) : found.start()].split()) + " "
+        if PATTERN.match(before + " ".join(prose[found.start() : found.end() + 150].split()), len(before)):
+            replacement = list(RETIRED.values())[int(found.lastgroup[1:])]
+            yield first_line + text.count("\n", 0, found.start()), found[0], replacement
+
+
+def defined_names(node, scope=()):
+    """Yields the line and the qualified name of each class, function, parameter, attribute and variable."""
+    for child in ast.iter_child_nodes(node):
+        inner = scope
+        match child:
+            case ast.FunctionDef(name=name) | ast.AsyncFunctionDef(name=name) | ast.ClassDef(name=name):
+                yield child.lineno, (inner := (*scope, name))
+            case ast.arg(arg=name) | ast.Name(id=name, ctx=ast.Store()) | ast.alias(asname=str(name)):
+                yield child.lineno, (*scope, name)
+            case ast.Attribute(value=ast.Name(id="self"), attr=name, ctx=ast.Store()):
+                yield child.lineno, (*scope[:1], name)
+        yield from defined_names(child, inner)
+
+
+def retired_in_names(tree):
+    """Yields the line, the qualified name and the replacement of its retired word."""
+    for line, name in defined_names(tree):
+        words = " ".join(re.findall(r"[A-Z]+(?![a-z])|[A-Z]?[a-z]+", name[-1]))
+        yield from ((line, ".".join(name), replacement) for _, _, replacement in retired_in_prose(words))
+
+
+def prose_of_source(source, tree):
+    """Yields each docstring, log message and comment with its first line."""
+    for node in ast.walk(tree):
+        match node:
+            case (
+                ast.Expr(value=ast.Constant(value=str(text)))
+                | ast.Call(func=ast.Attribute(value=ast.Name(id="log")), args=[ast.Constant(value=str(text)), *_])
+            ):
+                yield text, node.lineno
+    if PATTERN.search(" ".join(re.findall("#.*", source))):  # the tokenizer is slow
+        tokens = tokenize.generate_tokens(io.StringIO(source).readline)
+        yield from ((each.string, each.start[0]) for each in tokens if each.type == tokenize.COMMENT)
+
+
+def findings(root, kept_names):
+    """Yields a message for each use of a retired word, and for each entry of `kept_names` that is not needed."""
+    package, unused = root / "operator/cinderbank", set(kept_names)
+    pages = [*root.glob("*.md"), *root.glob("docs/*.md"), *root.glob("docs/reference/*.md")]
+    found = {path: list(retired_in_prose(path.read_text())) for path in pages if path.name != GENERATED_PAGE}
+    for path in package.rglob("*.py"):
+        module = path.relative_to(package)
+        if any(part.startswith("compat") for part in module.parts):
+            continue
+        tree = ast.parse(source := path.read_text())
+        names = list(retired_in_names(tree))
+        unused -= {f"{module} {name}" for _, name, _ in names}
+        found[path] = [each for each in names if f"{module} {each[1]}" not in kept_names]
+        found[path] += retired_in_prose(path.stem.replace("_", " "))
+        found[path] += [each for prose in prose_of_source(source, tree) for each in retired_in_prose(*prose)]
+    for path in sorted(found):
+        for line, word, replacement in sorted(set(found[path])):
+            yield f'{path.relative_to(root)}:{line}: "{word}" has a retired word; write: {replacement}'
+    yield from (f'{KEPT_NAMES.name}: "{each}" does not exist; update or remove the entry' for each in sorted(unused))
+
+
+if __name__ == "__main__":
+    kept = {line for line in KEPT_NAMES.read_text().splitlines() if not line.startswith("#")}
+    sys.exit("\n".join(findings(ROOT, kept)) or 0)
