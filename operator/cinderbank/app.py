@@ -33,8 +33,8 @@ from cinderbank.controllers.policy.reconciler import PolicyReconciler
 from cinderbank.controllers.pvc.populator import CLAIM_LIST, Populator
 from cinderbank.controllers.runs.devices import delete_device
 from cinderbank.controllers.runs.reconciler import BackupReconciler, RestoreReconciler, is_in_set
-from cinderbank.controllers.standby.borrowers import Borrowers
 from cinderbank.controllers.standby.reconciler import StandbyReconciler
+from cinderbank.controllers.standby.restores import StandbyRestores
 from cinderbank.errors import CinderbankError, Forbidden
 from cinderbank.jobs.job import CHECK, COLLECTION, TRANSFER, Kind
 from cinderbank.jobs.processes import JobProcesses
@@ -158,8 +158,8 @@ class Operator:
         self._context = context = self._make_context(api)
         backups, restores, banks = BackupReconciler(context), RestoreReconciler(context), BankReconciler(context)
         copies, errors = CopyReconciler(context, banks.reconcile), ErrorReporter(context)
-        lease_requests = Borrowers(lambda key: self._queue.wake(key, SET_WAKE_SECONDS))
-        standbys = StandbyReconciler(context, lease_requests)
+        standby_restores = StandbyRestores(lambda key: self._queue.wake(key, SET_WAKE_SECONDS))
+        standbys = StandbyReconciler(context, standby_restores)
         self._works: dict[str, Work] = {
             VOLUME_STANDBY: partial(errors.run, standbys.reconcile),
             VOLUME_BACKUP_POLICY: PolicyReconciler(context).reconcile,  # it reports its failures itself
@@ -179,7 +179,7 @@ class Operator:
             _Observer(restores.forget, restores.see, lambda it, _: it.must_run and it.key.kind == VOLUME_RESTORE),
             *(_Observer(each.forget) for each in (errors, banks, copies, standbys)),
             *(_Observer(each.forget) for each in self._jobs),  # late: ending a job may fail
-            _Observer(lease_requests.forget, lease_requests.see),
+            _Observer(standby_restores.forget, standby_restores.see),
         ]
         self._namespaces = namespaces = Namespaces(
             api, settings.namespaces, context.clock, on_listed=self._on_listed, on_change=self._on_namespace

@@ -12,8 +12,8 @@ from itertools import count
 import pytest
 
 from cinderbank.bank.format.crypto import encoded_kek
-from cinderbank.controllers.standby.state import HEARTBEAT_TAG
 from cinderbank.lineage import GROUP_TAG
+from cinderbank.standby.cleanup import HEARTBEAT_TAG
 from tests.e2e.test_policy import children, policy
 from tests.e2e.test_pvc_lifecycle import nodes  # noqa: F401  a fixture
 from tests.fakes.locked_site import KEK

@@ -16,13 +16,14 @@ from cinderbank.api.volume_standby import (
     VolumeStandbyStatus,
 )
 from cinderbank.controllers.context.clients import merged
-from cinderbank.controllers.standby import status
-from cinderbank.controllers.standby.state import Seen, changed, failed, tag_of
 from cinderbank.errors import CinderbankError, InvalidSpec, Unavailable
 from cinderbank.facts import VolumeFacts
 from cinderbank.kube.objects import VOLUME_STANDBY, key_of
 from cinderbank.restore.standby_state import NEEDS_TRANSPORT, OWNER_TAG, StandbyMode
 from cinderbank.runs.intents import STANDBY_TAG
+from cinderbank.standby import status
+from cinderbank.standby.observed import StandbyObserved, tag_of
+from cinderbank.standby.state import copy_with, with_failure
 from tests.fakes.backups import BACKUP, NOW, OTHER_BACKUP, SITE, VOLUME
 from tests.gitops.kstatus import CURRENT, FAILED, IN_PROGRESS, TERMINATING
 from tests.gitops.recorded import Recorded, an_object, unseen
@@ -38,24 +39,24 @@ TARGET = StandbyBackup(backup_id=BACKUP, snapshotTime=NOW)
 WRITTEN = {"contentHash": "hash", "sizeGiB": 1, "transport": "Ceph", "updatedAt": "then", "restore": "db"}
 CONTENT = Content.read(TARGET.dump() | WRITTEN, "content")
 NEW = StandbyVolume(source="shop/data", target=TARGET)
-FILLED = changed(NEW, volume_id=VOLUME, content=CONTENT, recovery_point=CONTENT)
+FILLED = copy_with(NEW, volume_id=VOLUME, content=CONTENT, recovery_point=CONTENT)
 
 
-def seen_with(**changes: str) -> Seen:
+def seen_with(**changes: str) -> StandbyObserved:
     """`changes` apply to the standby volume."""
     tags = {STANDBY_TAG: tag_of(KEY), OWNER_TAG: KEY.uid}
     volume = VolumeFacts(VOLUME, "standby", "available", 1, metadata=tags, updated_at="then")
     spec = VolumeStandbySpec.read(SPEC, "spec")
-    return Seen(KEY, spec, False, NOW, (), {VOLUME: replace(volume, **changes)}, ())
+    return StandbyObserved(KEY, spec, False, NOW, (), {VOLUME: replace(volume, **changes)}, ())
 
 
 def record(
-    reason: str, expected: str, seen: Seen, *entries: StandbyVolume, error: CinderbankError | None = None
+    reason: str, expected: str, seen: StandbyObserved, *entries: StandbyVolume, error: CinderbankError | None = None
 ) -> Recorded:
     """`reason` is that of the condition Synced, and names the situation."""
     raw = an_object(VOLUME_STANDBY, {}, spec=SPEC, deleting=seen.is_deleting)
-    entries = tuple(status.with_state(each, seen) for each in entries)
-    conditions = status.conditions(entries, seen, error, ())
+    entries = tuple(status.with_summary(each, seen) for each in entries)
+    conditions = status.conditions(entries, replace(seen, bank_error=error), ())
     assert [each.reason for each in conditions if each.type == "Synced"] == [reason]
     found = VolumeStandbyStatus(observed_generation=1, conditions=merged(raw, conditions, NOW), volumes=entries)
     return Recorded(reason, {**raw, "status": found.dump()}, expected)
@@ -63,11 +64,11 @@ def record(
 
 def record_standbys() -> Iterator[Recorded]:
     seen = seen_with()
-    updating = changed(FILLED, target=changed(TARGET, backup_id=OTHER_BACKUP), content=None, snapshot_id=VOLUME)
+    updating = copy_with(FILLED, target=copy_with(TARGET, backup_id=OTHER_BACKUP), content=None, snapshot_id=VOLUME)
     lease = Lease(restore="failover", uid="uid-3", mode=StandbyMode.AUTO, backup_id=BACKUP)
     yield unseen(VOLUME_STANDBY)
     yield record("NoBackupFits", FAILED, seen)
-    yield record(NEEDS_TRANSPORT, FAILED, seen, failed(NEW, NEEDS_TRANSPORT, "only Glance", NOW))
+    yield record(NEEDS_TRANSPORT, FAILED, seen, with_failure(NEW, NEEDS_TRANSPORT, "only Glance", NOW))
     yield record("Filling", IN_PROGRESS, seen, NEW)
     yield record("Synced", CURRENT, seen, FILLED)
     yield record("Updating", CURRENT, seen, updating)
@@ -76,6 +77,6 @@ def record_standbys() -> Iterator[Recorded]:
     yield record("StandbyLagging", FAILED, replace(seen, now=NOW + timedelta(hours=3)), FILLED)
     yield record("BankUnavailable", IN_PROGRESS, seen, FILLED, error=Unavailable("away", reason="BankUnavailable"))
     yield record("BankNotFound", FAILED, seen, FILLED, error=InvalidSpec("no bank", reason="BankNotFound"))
-    yield record("HandingOver", IN_PROGRESS, seen, changed(FILLED, lease=lease))
-    yield record("UsedUp", FAILED, seen, changed(NEW, handover=Handover(restore="failover", volume_id=VOLUME)))
+    yield record("HandingOver", IN_PROGRESS, seen, copy_with(FILLED, lease=lease))
+    yield record("UsedUp", FAILED, seen, copy_with(NEW, handover=Handover(restore="failover", volume_id=VOLUME)))
     yield record("Deleting", TERMINATING, replace(seen, is_deleting=True), FILLED)

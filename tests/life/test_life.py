@@ -107,13 +107,7 @@ MUTANTS = {
     "a rehearsal's volume is accepted": ("client/pvc/existing_data.py", "conflict_of", "None", "as planned", REHEARSAL),
     "an earlier failover is accepted": ("client/pvc/existing_data.py", "conflict_of", "None", "as planned", FAILBACK),
     # The plan and the standby each protect the run. For both, an empty message means that there is no objection.
-    "the only copy is overwritten": (
-        "controllers/runs/standby_protection.py",
-        "only_copy_message",
-        "''",
-        "only copy",
-        LOSS,
-    ),
+    "the only copy is overwritten": ("standby/holds.py", "only_copy_message", "''", "only copy", LOSS),
 }
 """File, function, what it returns instead, the promises of which one must break, and optionally the event that shows it."""
 

@@ -87,6 +87,7 @@ RULES = [
     "runs/pvc/creator",
     "runs/pvc/metadata",
     "runs/quota",
+    "kube/objects",
     "policy/coverage",
     "policy/adoption",
     "policy/deleted_volumes",
@@ -114,6 +115,9 @@ HANDED = [
     "backup/source",
 ]
 """What carries effects, by the ports that it is handed: as pure in all else."""
+STANDBY = sorted(f"standby/{path.stem}" for path in (ROOT / "standby").glob("*.py"))
+MODELS = ["model", "api/view", "api/recovery_point", "api/volume_restore", "api/volume_standby"]
+"""The standby's rules work on its status, so they alone may also import these pydantic models."""
 IMPURE = {"logging", "os", "random", "secrets", "socket", "subprocess", "threading", "time", "uuid"}
 
 
@@ -131,18 +135,19 @@ def imported(path: Path) -> set[str]:
 OURS = {"cinderbank." + name.replace("/", ".") for name in RULES + HANDED}
 
 
-@pytest.mark.parametrize("name", RULES + HANDED)
+@pytest.mark.parametrize("name", RULES + HANDED + STANDBY)
 def test_imports(name: str) -> None:
+    allowed = OURS | {"cinderbank." + each.replace("/", ".") for each in STANDBY + MODELS if name in STANDBY}
     for module in imported(ROOT / f"{name}.py"):
         top = module.split(".")[0]
         # cronsim reads expressions: no clock, input or output
-        assert top in sys.stdlib_module_names or module in OURS or top == "cronsim", module
+        assert top in sys.stdlib_module_names or module in allowed or top == "cronsim", module
         assert top not in IMPURE, module
 
 
-@pytest.mark.parametrize("name", RULES + HANDED)
+@pytest.mark.parametrize("name", RULES + HANDED + STANDBY + MODELS)
 def test_no_clock(name: str) -> None:
-    """The only clock is the port `ports.Clock` that a tick is given."""
+    """The only clock is the port `ports.Clock` that a reconciliation is given."""
     called = {
         node.func.attr
         for node in ast.walk(ast.parse((ROOT / f"{name}.py").read_text()))

@@ -26,6 +26,7 @@ from cinderbank.facts import (
 from cinderbank.lineage import MAKER_TAGS, RUN_TAG, SET_LEADER_TAG, SET_SIZE_TAG
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.ports.ceph import RbdVolume
+from cinderbank.ports.cloud import Cinder
 from cinderbank.ports.jobs import BackupTransfer
 from cinderbank.runs import intents
 from cinderbank.runs.cleanup import is_hopeless
@@ -191,6 +192,11 @@ class CreateSnapshot(Effect):
     intent = intents.SNAPSHOT
     durable = True
     volume_id: VolumeId
+    labels: Mapping[str, Any] = field(default_factory=dict, kw_only=True, hash=False)
+    """Name, description and metadata. A backup passes them to `send` instead."""
+
+    def send(self, cinder: Cinder, **labels: Any) -> SnapshotFacts:
+        return cinder.create_snapshot(self.volume_id, **self.labels, **labels)
 
     def perform(self, o: BackupObserved, context: TickContext, memory: BackupMemory) -> BackupMemory:
         backup_id = known(memory.backup_id)
@@ -198,7 +204,7 @@ class CreateSnapshot(Effect):
         if traits_of(memory.transport).opens_storage and not known(o.source).encrypted:  # it may have been retyped
             fields["metadata"][intents.CREATOR_TAG] = o.identity.uid
         with _way_out_of_quota(memory):
-            created = context.cinder.create_snapshot(self.volume_id, name=intents.snapshot_name(backup_id), **fields)
+            created = self.send(context.cinder, name=intents.snapshot_name(backup_id), **fields)
         return intents.answered(memory, self.intent, created.id)
 
 
@@ -207,13 +213,16 @@ class CreateVolume(Effect):
     intent = intents.VOLUME
     durable = True
     snapshot: SnapshotFacts
+    labels: Mapping[str, Any] = field(default_factory=dict, kw_only=True, hash=False)
+    """Name, description and metadata. A backup passes them to `send` instead."""
+
+    def send(self, cinder: Cinder, **labels: Any) -> VolumeFacts:
+        return cinder.create_volume_from_snapshot(self.snapshot, **self.labels, **labels)
 
     def perform(self, o: BackupObserved, context: TickContext, memory: BackupMemory) -> BackupMemory:
         backup_id = known(memory.backup_id)
         with _way_out_of_quota(memory):
-            created = context.cinder.create_volume_from_snapshot(
-                self.snapshot, name=intents.volume_name(backup_id), **_marks(o, backup_id)
-            )
+            created = self.send(context.cinder, name=intents.volume_name(backup_id), **_marks(o, backup_id))
         return intents.answered(memory, self.intent, created.id)
 
 

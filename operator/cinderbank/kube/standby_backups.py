@@ -19,7 +19,7 @@ from cinderbank.runs.intents import STANDBY_TAG
 
 
 def standbys_of(api: KubeApi, namespace: str, bank_name: str) -> list[VolumeStandby]:
-    """Also those that read the same bank through another BackupBank."""
+    """List the VolumeStandbys of a bank, including those that read it through another BackupBank."""
     try:
         found = [*map(VolumeStandby, api.list_all(collection_path(VOLUME_STANDBY, namespace)))]
     except (Forbidden, SourceGone):  # the RBAC rules and CRDs of an earlier release lack this kind
@@ -34,7 +34,7 @@ def standbys_of(api: KubeApi, namespace: str, bank_name: str) -> list[VolumeStan
 
 
 def recovery_points(api: KubeApi, namespace: str, bank_name: str, backup_id: str = "") -> Iterator[BackupDescription]:
-    """All of them, or those with this id. The VolumeRestore of the update that wrote a backup has its full description."""
+    """Yield the standbys' recovery points, or those with this ID. The details come from the update that wrote each."""
     listed = () if backup_id else api.list_all(collection_path(VOLUME_RESTORE, namespace), STANDBY_TAG)
     updates = {raw["metadata"]["name"]: raw for raw in listed}
     for standby in standbys_of(api, namespace, bank_name):
@@ -43,12 +43,12 @@ def recovery_points(api: KubeApi, namespace: str, bank_name: str, backup_id: str
             if point and not entry.handover and backup_id in ("", point.backup_id):
                 path = object_path(VOLUME_RESTORE, namespace, point.restore)
                 update = api.get(path) if backup_id and point.restore else updates.get(point.restore)
-                yield _with_details(_described(standby.spec.site, entry, point), VolumeRestore(update))
+                yield _with_details(_describe_from_entry(standby.spec.site, entry, point), VolumeRestore(update))
 
 
-def _described(site: str, entry: StandbyVolume, point: Content) -> BackupDescription:
-    namespace, _, claim = entry.source.partition("/")
-    of_claim = {CLAIM_NAMESPACE_TAG: namespace, CLAIM_NAME_TAG: claim} if claim else {}
+def _describe_from_entry(site: str, entry: StandbyVolume, point: Content) -> BackupDescription:
+    namespace, _, pvc = entry.source.partition("/")
+    pvc_tags = {CLAIM_NAMESPACE_TAG: namespace, CLAIM_NAME_TAG: pvc} if pvc else {}
     return BackupDescription(
         backup_id=BackupId(point.backup_id),
         volume_id=VolumeId(entry.source_volume_id),
@@ -65,7 +65,7 @@ def _described(site: str, entry: StandbyVolume, point: Content) -> BackupDescrip
         bootable=entry.properties.bootable,
         volume_metadata={},
         image_metadata={},
-        tags={**entry.properties.tags, **of_claim, UNDESCRIBED_TAG: "true"},
+        tags={**entry.properties.tags, **pvc_tags, UNDESCRIBED_TAG: "true"},
         stored_bytes=0,
     )
 

@@ -19,7 +19,7 @@ log = logging.getLogger(__name__)
 
 
 class StandbyWatch(ListWatch):
-    """Of one namespace, or with None of all. It may miss a deletion, which the next tick of the object finds."""
+    """Watches one namespace, or all if it is None. A deletion that it misses is found by the next reconciliation."""
 
     def __init__(
         self, api: KubeApi, namespace: str | None, on_event: Callable[[bool, Raw], None], is_lost: Callable[[str], bool]

@@ -9,10 +9,10 @@ The rules are evaluated from top to bottom. The first one that returns a step wi
 | rule | applies when | step |
 |---|---|---|
 | next_step_when_final | the outcome is final | add or remove the finalizer; DeleteVolume if deleted with onDelete Delete; Idle |
-| untouched | the object was deleted before it got our finalizer | Idle |
+| ignore_unstarted | the object was deleted before it got our finalizer | Idle |
 | back_off_offline_undo | an undo has begun, and its cloud cannot be opened | BackOff |
 | flattening | version 0.1.0 has begun to flatten the volume | see restore.compat.flattening |
-| returning | a restore that has failed or was canceled uses a standby volume | see restore.standby.rules |
+| return_lease | a restore that has failed or was canceled uses a standby volume | see restore.standby.rules |
 | clean_up_after_success | the volume is ready and its PVC bound | DeleteImage until it is gone, DeleteSecret, UnpinReader, Finish |
 | clean_up_everything | it has failed, was canceled, or is an ended drill | clean-up: transfer, device, PVC, volume, image, secret; UnpinReader, Finish |
 | next_step_for_rollback | the volume is reserved for a PVC, and may not be canceled now | see restore.pvc.rollback |
@@ -23,9 +23,9 @@ The rules are evaluated from top to bottom. The first one that returns a step wi
 | plan_and_pin_backup | no backup is pinned yet | Conclude(Failed), BackOff, AddFinalizer, PinBackup |
 | conclude_dry_run | spec.dryRun is set | Conclude(Completed) |
 | require_encryption_status | the volume was encrypted, and the status does not say how | Conclude(Failed) |
-| guarded | someone removed our finalizer | AddFinalizer |
+| ensure_finalizer | someone removed our finalizer | AddFinalizer |
 | ensure_pinned | the backup is not protected in the bank yet | PinReader |
-| queued | nothing is created yet, and other restores come first | BackOff |
+| wait_in_queue | nothing is created yet, and other restores come first | BackOff |
 | leaving_glance | version 0.3.0 chose Glance although a device was possible | see restore.compat.glance_shortcut |
 | without_quota | the quota is insufficient for the new volume | Wait, BackOff; see runs.quota_steps |
 | choose_next_transport | a transport was given up | DeleteVolume (after a Ceph job), ChooseTransport, Conclude(Failed) |
@@ -72,8 +72,8 @@ from cinderbank.restore.pvc.swap_checks import refuse_blocked
 from cinderbank.restore.pvc.swap_set import set_failed
 from cinderbank.restore.pvc.without_backup import empty, if_none, undo, unseen_undo
 from cinderbank.restore.pvc_state import ClaimMode
-from cinderbank.restore.standby.plan import bytes_to_move, choose_offer, transport_for, use_of
-from cinderbank.restore.standby.rules import returning, standby_stage
+from cinderbank.restore.standby.plan import bytes_to_move, choose_offer, initial_memory, transport_for
+from cinderbank.restore.standby.rules import return_lease, standby_stage
 from cinderbank.restore.standby_state import UNDESCRIBED_TAG
 from cinderbank.restore.steps import (
     BEING_MADE,
@@ -357,7 +357,7 @@ def _planned(o: RestoreObserved, step: PinBackup, gib: int) -> PinBackup:
     offer, placement = choose_offer(o, step.choice, step.placement)
     step = replace(step, placement=placement)
     if offer is not None:
-        step = replace(step, choice=transport_for(o, offer, step.choice), standby=use_of(o, offer))
+        step = replace(step, choice=transport_for(o, offer, step.choice), standby=initial_memory(o, offer))
     if survey is None or not o.request.dry_run:
         if survey is not None and (damage := damage_of(survey.chunks, salvage=False)):
             raise DataCorrupt(damage[0].message, reason=damage[0].reason)
@@ -486,7 +486,7 @@ RULES = (
     untouched,
     unseen_undo,
     flattening,
-    returning,
+    return_lease,
     restored,
     ending,
     swapping,

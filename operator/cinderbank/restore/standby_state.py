@@ -25,6 +25,8 @@ UNAVAILABLE = "StandbyUnavailable"
 MODIFIED = "StandbyModified"
 AHEAD_OF_BANK = "StandbyAheadOfBank"
 SOURCE_REPLACED = "StandbySourceReplaced"
+MAX_GAP_SECONDS = 20.0
+"""A longer gap between two reads of a volume may hide a foreign attachment. The usual gap is one to five seconds."""
 
 
 class StandbyMode(StrEnum):
@@ -43,8 +45,8 @@ class StandbyStage(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class StandbyUse:
-    """`status.standby` of a VolumeRestore, which describes the fields."""
+class StandbyMemory:
+    """The restore's side of the lease. `StandbyUse` in api/volume_restore.py describes the fields."""
 
     name: str
     source: str
@@ -65,7 +67,7 @@ class StandbyUse:
 
 
 @dataclass(frozen=True, slots=True)
-class Base:
+class WrittenBackup:
     """What a standby volume contained after the last write. api/volume_standby.py describes the fields."""
 
     backup_id: BackupId
@@ -77,8 +79,8 @@ class Base:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Offer:
-    """What a VolumeStandby says to one restore about one volume."""
+class StandbyOffer:
+    """The standby's side of the lease: one of its volumes, as one restore sees it."""
 
     name: str
     uid: str
@@ -88,7 +90,7 @@ class Offer:
     volume_types: tuple[str | None, ...]
     availability_zones: tuple[str | None, ...]
     """These two have the actual value, and the requested one. None is the cloud's default."""
-    base: Base | None
+    base: WrittenBackup | None
     lease: int
     """The number of the lease that this restore holds, or 0."""
     is_released: bool
@@ -106,15 +108,15 @@ class Offer:
 class Standbys(Protocol):
     """The VolumeStandbys in the namespace and project of one restore."""
 
-    def offers(self, found: BackupDescription) -> Sequence[Offer]:
+    def offers(self, found: BackupDescription) -> Sequence[StandbyOffer]:
         """The standby volumes for the volume or PVC of this backup."""
 
-    def offer(self, use: StandbyUse) -> Offer | None:
-        """None if the VolumeStandby does not have that source any more."""
+    def offer(self, use: StandbyMemory) -> StandbyOffer | None:
+        """Read the chosen standby's offer again. Return None if it no longer has that source."""
 
     def seconds_since_seen(self, expected: str, found: str) -> float:
-        """Notes that the volume's `updated_at` is `found` now. Returns when this process last saw `expected`; infinite
-        if it never did."""
+        """Record that the volume's `updated_at` is now `found`. Return the seconds since this process last saw the value
+        `expected`, or infinity if it never did."""
 
 
 def source_name(found: BackupDescription) -> str:

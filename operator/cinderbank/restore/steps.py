@@ -30,10 +30,11 @@ from cinderbank.facts import (
 )
 from cinderbank.ports.bank import BackupDescription, source_of
 from cinderbank.ports.ceph import RbdVolume
+from cinderbank.ports.cloud import Cinder
 from cinderbank.ports.jobs import RestoreTransfer
 from cinderbank.restore.placement import Offered, Placement, Plan, Survey, Wanted
 from cinderbank.restore.pvc_state import ClaimMode, Peer, Swap, SwapSet, Undone
-from cinderbank.restore.standby_state import Offer, StandbyMode, Standbys, StandbyStage, StandbyUse
+from cinderbank.restore.standby_state import StandbyMemory, StandbyMode, StandbyOffer, Standbys, StandbyStage
 from cinderbank.runs import intents
 from cinderbank.runs.cleanup import is_hopeless
 from cinderbank.runs.image_format import with_choice
@@ -139,7 +140,7 @@ class RestoreMemory(Memory):
     """Size of the new volume, if its PVC needs more than was requested."""
     is_empty: bool | None = None
     """True if the PVC gets an empty volume."""
-    standby: StandbyUse | None = field(default=None, kw_only=True)
+    standby: StandbyMemory | None = field(default=None, kw_only=True)
 
     @property
     def has_standby_volume(self) -> bool:
@@ -221,7 +222,7 @@ class RestoreObserved(Observed):
     """With the mode Replace. Observed for the plan, and before the PVC is deleted."""
     cloud_failure: str = ""
     """Why a committed rollback has not been able to read its new volume for minutes."""
-    offers: Sequence[Offer] = field(default=(), kw_only=True)
+    offers: Sequence[StandbyOffer] = field(default=(), kw_only=True)
     """For the plan: the standby volumes of the source. Later only the chosen one."""
     leased: VolumeFacts | None = field(default=None, kw_only=True)
     """The standby volume that this restore may write. It is not among `volumes`."""
@@ -313,7 +314,7 @@ class PinBackup(Step):
     claim: ClaimedVolume | None = None
     plan: Plan | None = None
     target_gib: int | None = None
-    standby: StandbyUse | None = field(default=None, kw_only=True)
+    standby: StandbyMemory | None = field(default=None, kw_only=True)
 
     def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
         found, bank_name = self.found, o.request.bank_name
@@ -437,11 +438,14 @@ class CreateVolume(Effect):
     size_gib: int
     volume_type: str | None
     availability_zone: str | None
-    metadata: Mapping[str, str]
+    metadata: Mapping[str, str] = field(hash=False)
 
     def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
+        return intents.answered(memory, self.intent, self.send(context.cinder).id)
+
+    def send(self, cinder: Cinder) -> VolumeFacts:
         create = partial(
-            context.cinder.create_volume,
+            cinder.create_volume,
             self.image_id,
             name=self.name,
             description=self.description,
@@ -455,4 +459,4 @@ class CreateVolume(Effect):
             if self.image_id is None or not is_about_metadata(error):  # an empty volume has no backed-up metadata
                 raise
             volume = create(metadata=intents.only_tags(self.metadata))
-        return intents.answered(memory, self.intent, volume.id)
+        return volume

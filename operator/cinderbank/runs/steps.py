@@ -342,7 +342,10 @@ class DeleteVolume(Delete):
         return Delete.perform(self, o, replace(context, cinder=owner_of(self.resource_id, o, context)), memory)
 
     def delete(self, context: TickContext) -> None:
-        context.cinder.delete_volume(VolumeId(self.resource_id))
+        self.send(context.cinder)
+
+    def send(self, cinder: Cinder) -> None:
+        cinder.delete_volume(VolumeId(self.resource_id))
 
 
 @dataclass(frozen=True, slots=True)
@@ -351,7 +354,10 @@ class DeleteSnapshot(Delete):
     kind = "snapshot"
 
     def delete(self, context: TickContext) -> None:
-        context.cinder.delete_snapshot(SnapshotId(self.resource_id))
+        self.send(context.cinder)
+
+    def send(self, cinder: Cinder) -> None:
+        cinder.delete_snapshot(SnapshotId(self.resource_id))
 
 
 IMAGE_IN_USE = "ImageInUse"

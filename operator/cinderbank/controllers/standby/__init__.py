@@ -1,1 +1,1 @@
-"""Reconciles VolumeStandbys. restore/standby/ has the side of the VolumeRestores, which write the volumes."""
+"""Reads and writes for VolumeStandbys. The rules are in the top-level package standby/; start with its state.py."""

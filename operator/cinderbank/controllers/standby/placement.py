@@ -12,8 +12,6 @@ from cinderbank.controllers.context.ceph import ceph_keys
 from cinderbank.controllers.context.clients import Context
 from cinderbank.controllers.context.clouds import Cloud
 from cinderbank.controllers.runs.devices import KubeDevices
-from cinderbank.controllers.standby.rules import adoptable
-from cinderbank.controllers.standby.state import Seen
 from cinderbank.errors import CinderbankError, Forbidden, InvalidSpec, Permanent, Unsupported
 from cinderbank.facts import ENCRYPTION_TAG, size_gib
 from cinderbank.kube.pvc.client import KubeClaims
@@ -28,88 +26,81 @@ from cinderbank.runs.quota import Need, Part, shortage
 from cinderbank.runs.quota_steps import too_small
 from cinderbank.runs.state import Identity, known
 from cinderbank.runs.transport.ceph import ENCRYPTED
+from cinderbank.standby.observed import StandbyObserved
+from cinderbank.standby.rules import adoptable_volume
 
 
-def with_placements(entries: Sequence[StandbyVolume], seen: Seen, context: Context, cloud: Cloud) -> Seen:
-    """Adds `placements`. The quota must have room for all missing volumes, and for one snapshot of every volume."""
-    missing = [each for each in entries if not each.volume_id and seen.is_due(each) and not seen.made_for(each)]
+def with_placements(
+    entries: Sequence[StandbyVolume], o: StandbyObserved, context: Context, cloud: Cloud
+) -> StandbyObserved:
+    """Choose type and zone of each missing volume. The quota must cover all of them, and a snapshot of every volume."""
+    missing = [each for each in entries if not each.volume_id and o.is_due(each) and not o.new_volume(each)]
     if not missing:
-        return seen
+        return o
     found: dict[str, Placement | CinderbankError] = {}
     try:
-        placer, quota = _Placer(seen, context, cloud), cloud.cinder.quota_left()
+        placer, quota = _VolumePlacer(o, context, cloud), cloud.cinder.quota_left()
     except CinderbankError as error:
-        return replace(seen, placements={each.source: error for each in missing})
+        return replace(o, placements={each.source: error for each in missing})
     new: dict[str, Need] = {}
     for each in missing:
-        backup = known(seen.survey).newest[each.source]
+        backup = known(o.scan).newest[each.source]
         try:
-            found[each.source] = placement = placer.place(backup, is_claim="/" in each.source)
-            if not adoptable(each, seen):
+            found[each.source] = placement = placer.place(backup, is_pvc="/" in each.source)
+            if not adoptable_volume(each, o):
                 new[each.source] = Need(size_gib(backup.size_bytes), placement.volume_type or "")
         except CinderbankError as error:
             found[each.source] = error
-    bare = [
-        Need(it.size_gib, it.volume_type, volume=Part.NONE)
-        for it in seen.owned.values()
-        if not seen.snapshots_of(it.id)
-    ]
-    if short := shortage(quota, [*new.values(), *bare]):
+    without_snapshot = (each for each in o.owned_volumes.values() if not o.snapshots_of(each.id))
+    snapshots = [Need(each.size_gib, each.volume_type, volume=Part.NONE) for each in without_snapshot]
+    if short := shortage(quota, [*new.values(), *snapshots]):
         found |= dict.fromkeys(new, too_small(short, "a standby needs a volume and a snapshot for each source"))
-    return replace(seen, placements=found)
+    return replace(o, placements=found)
 
 
-class _Placer:
+class _VolumePlacer:
     """Places a volume as a restore with the same fields would."""
 
-    def __init__(self, seen: Seen, context: Context, cloud: Cloud) -> None:
-        self._seen, self._context, self._cloud = seen, context, cloud
+    def __init__(self, o: StandbyObserved, context: Context, cloud: Cloud) -> None:
+        self._o, self._context, self._cloud = o, context, cloud
         self._offered = Offered(cloud.cinder.volume_types(), cloud.cinder.availability_zones())
-        self._around, self._no_transport = cache(self._read_surroundings), cache(self._why_no_transport)
+        self._class_and_zones, self._no_transport = cache(self._read_class_and_zones), cache(self._why_no_transport)
 
-    def place(self, backup: BackupDescription, *, is_claim: bool) -> Placement:
-        spec, key, is_encrypted = self._seen.spec, self._seen.key, ENCRYPTION_TAG in backup.tags
+    def place(self, backup: BackupDescription, *, is_pvc: bool) -> Placement:
+        spec, key, is_encrypted = self._o.spec, self._o.key, ENCRYPTION_TAG in backup.tags
         if backup.encryption is not None:
             message = "its backup is the ciphertext of an encrypted volume; back it up with the Device transport"
             raise Unsupported(message, reason=NEEDS_TRANSPORT)
-        wanted = Wanted(
-            spec.volume_type, spec.availability_zone, spec.mappings.volume_type, spec.mappings.availability_zone
-        )
+        maps = spec.mappings
+        wanted = Wanted(spec.volume_type, spec.availability_zone, maps.volume_type, maps.availability_zone)
         try:
             placement = place(wanted, source_of(backup), self._offered)
             placement = placed(placement, backup, 0) if is_encrypted else placement
         except InvalidSpec as error:
             message = error.message.replace("spec.target.", "spec.").removesuffix(" in a new VolumeRestore")
             raise InvalidSpec(message, reason=error.reason) from error
-        if is_claim:
-            name = claim.storage_class if (claim := from_tags(backup.tags)) else ""
-            around = self._around((spec.mappings.storage_class or {}).get(name, name))
-            record = (
-                Identity(key.namespace, key.name, key.uid, 0),
-                RestoreRequest(backup.backup_id, ""),
-                RestoreMemory(),
-            )
-            placement = for_cluster(
-                RestoreObserved(*record, self._seen.now, offered=self._offered, around=around), placement
-            )
+        if is_pvc:
+            name = pvc.storage_class if (pvc := from_tags(backup.tags)) else ""
+            around = self._class_and_zones((spec.mappings.storage_class or {}).get(name, name))
+            identity, request = Identity(key.namespace, key.name, key.uid, 0), RestoreRequest(backup.backup_id, "")
+            restore = RestoreObserved(identity, request, RestoreMemory(), self._o.now, offered=self._offered)
+            placement = for_cluster(replace(restore, around=around), placement)
         if why := self._no_transport(placement.availability_zone, is_encrypted):
             message = f"a standby needs the Ceph or the Device transport, because Glance cannot update a volume. {why}"
             raise Unsupported(message, reason=NEEDS_TRANSPORT)
         return placement
 
-    def _read_surroundings(self, class_name: str) -> Surroundings:
+    def _read_class_and_zones(self, class_name: str) -> Surroundings:
         context, zones, found = self._context, self._offered.availability_zones, Surroundings()
-        claims = KubeClaims(
-            context.api, self._seen.key.namespace, None, cross_az_attach=context.devices.cross_az_attach
-        )
-        with suppress(Forbidden):  # these rights are optional
-            if zones and claims.zones_matter():
-                found = replace(found, node_zones=frozenset(filter(claims.has_nodes_in, zones)))
-            found = replace(found, storage_class=claims.find_class(class_name) if class_name else None)
+        pvcs = KubeClaims(context.api, self._o.key.namespace, None, cross_az_attach=context.devices.cross_az_attach)
+        with suppress(Forbidden):  # these permissions are optional
+            if zones and pvcs.zones_matter():
+                found = replace(found, node_zones=frozenset(filter(pvcs.has_nodes_in, zones)))
+            found = replace(found, storage_class=pvcs.find_class(class_name) if class_name else None)
         return found
 
     def _why_no_transport(self, zone: str | None, is_encrypted: bool) -> str:
-        context, key, credentials = self._context, self._seen.key, self._seen.spec.cloud_credentials_ref
+        context, key, credentials = self._context, self._o.key, self._o.spec.cloud_credentials_ref
         no_ceph, nodes = ENCRYPTED, credentials.nodes_cloud_name
         try:
             if not is_encrypted and ceph_keys(context.ceph_clusters, key.namespace, self._cloud, writes=True):

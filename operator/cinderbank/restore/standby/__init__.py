@@ -1,1 +1,1 @@
-"""A restore that updates or takes the volume of a VolumeStandby. controllers/standby/ is the other side."""
+"""A restore that updates or takes a standby volume. standby/state.py shows both sides of the lease."""

@@ -10,15 +10,20 @@ from dataclasses import replace
 
 from cinderbank.facts import TransferSucceeded, VolumeFacts
 from cinderbank.restore.standby.steps import may_have_job
-from cinderbank.restore.standby_state import LEASE_TAG, OWNER_TAG, StandbyMode, Standbys, StandbyStage, StandbyUse
+from cinderbank.restore.standby_state import (
+    LEASE_TAG,
+    MAX_GAP_SECONDS,
+    OWNER_TAG,
+    StandbyMemory,
+    StandbyMode,
+    Standbys,
+    StandbyStage,
+)
 from cinderbank.restore.steps import RestoreContext, RestoreMemory, RestoreObserved
 from cinderbank.runs import intents
 from cinderbank.runs.state import Transport, known
 from cinderbank.runs.steps import TickContext
 from cinderbank.runs.transport.device import with_device
-
-LONGEST_GAP_SECONDS = 20.0
-"""Between two observations. They are one to five seconds apart unless the operator or the cloud is overloaded."""
 
 
 def _standbys(context: TickContext) -> Standbys | None:
@@ -26,7 +31,7 @@ def _standbys(context: TickContext) -> Standbys | None:
 
 
 def with_offers(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
-    """For the plan."""
+    """Add the offers of all standbys that have the backup's source, so that the plan can choose one."""
     request, standbys = seen.request, _standbys(context)
     if standbys is None or request.standby is StandbyMode.NEVER or request.drill or request.salvage:
         return seen
@@ -34,13 +39,13 @@ def with_offers(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
 
 
 def with_offer(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
-    """MUST come before the volume is read: it is tagged before the lease is granted."""
+    """Add the chosen standby's offer. Read the volume only afterwards: it is tagged before the lease is granted."""
     offer = known(_standbys(context)).offer(known(seen.memory.standby))
     return replace(seen, offers=[offer] if offer else [])
 
 
 def with_leased_volume(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
-    """The volume is kept apart from `volumes`, which a clean-up deletes."""
+    """Add the leased volume as `leased`. It is kept out of `volumes`, which the cleanup deletes."""
     tag, memory = (LEASE_TAG, seen.identity.uid), seen.memory
     found = with_device(replace(seen, volumes=context.cinder.volumes_tagged(*tag)), context, *tag)
     offered = {(each.volume_id, each.uid) for each in seen.offers if each.lease}
@@ -60,14 +65,15 @@ def with_leased_volume(seen: RestoreObserved, context: TickContext) -> RestoreOb
         seen = replace(seen, encryptions={volume.id: context.cinder.volume_encryption(volume.id)})
     if use.has_started and isinstance(seen.transfer, TransferSucceeded):
         use = replace(use, result=seen.transfer.update)
-    return replace(seen, memory=replace(seen.memory, standby=_watched(use, memory, volume, gap_seconds)))
+    return replace(seen, memory=replace(seen.memory, standby=_track_changes(use, memory, volume, gap_seconds)))
 
 
-def _watched(use: StandbyUse, memory: RestoreMemory, volume: VolumeFacts, gap_seconds: float) -> StandbyUse:
+def _track_changes(use: StandbyMemory, memory: RestoreMemory, volume: VolumeFacts, gap_seconds: float) -> StandbyMemory:
+    """Record the volume's `updated_at`, and discard the proof of its content if somebody else may have attached it."""
     attaches = may_have_job(memory) and memory.transport is Transport.DEVICE
     if attaches and not use.attachment_id:
         use = replace(use, attachment_id=next(iter(volume.attachment_ids), ""))
-    is_ours = gap_seconds <= LONGEST_GAP_SECONDS and (attaches or intents.find(memory, intents.MOVE))
+    is_ours = gap_seconds <= MAX_GAP_SECONDS and (attaches or intents.find(memory, intents.MOVE))
     if set(volume.attachment_ids) - {use.attachment_id} or (volume.updated_at != use.updated_at and not is_ours):
         use = replace(use, has_base=False, is_untouched=False)
     return replace(use, updated_at=volume.updated_at)

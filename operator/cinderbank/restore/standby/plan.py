@@ -7,7 +7,7 @@ from dataclasses import replace
 from cinderbank.errors import ResourceFailed
 from cinderbank.facts import Warned
 from cinderbank.restore.placement import Placement
-from cinderbank.restore.standby_state import UNAVAILABLE, Offer, StandbyMode, StandbyUse
+from cinderbank.restore.standby_state import UNAVAILABLE, StandbyMemory, StandbyMode, StandbyOffer
 from cinderbank.restore.steps import RestoreObserved
 from cinderbank.runs.state import Transport, TransportChoice, known
 
@@ -15,12 +15,13 @@ NOT_USED = "StandbyNotUsed"
 _DIRECT = (Transport.CEPH, Transport.DEVICE)
 
 
-def choose_offer(o: RestoreObserved, choice: TransportChoice, placement: Placement) -> tuple[Offer | None, Placement]:
-    """The standby volume to use, and the placement with a warning about it. Raises if the restore needs one, and none
-    fits."""
-    misfits = [(each, each.refusal or _misfit(o, each, choice, placement)) for each in o.offers]
-    offer = next((each for each, why in misfits if not why), None)
-    why_not = "; ".join(not_used(each.name, why) for each, why in misfits[:3])
+def choose_offer(
+    o: RestoreObserved, choice: TransportChoice, placement: Placement
+) -> tuple[StandbyOffer | None, Placement]:
+    """Choose a standby volume, and add its warnings to the placement. Raise if one is required and none fits."""
+    objections = [(each, each.refusal or _why_unsuitable(o, each, choice, placement)) for each in o.offers]
+    offer = next((each for each, why in objections if not why), None)
+    why_not = "; ".join(not_used_message(each.name, why) for each, why in objections[:3])
     if offer is None and o.request.needs_standby:
         none = f"spec.standby is {o.request.standby}, but no VolumeStandby of this project has the volume"
         raise ResourceFailed(why_not or none, reason=UNAVAILABLE)
@@ -28,11 +29,11 @@ def choose_offer(o: RestoreObserved, choice: TransportChoice, placement: Placeme
     return offer, replace(placement, warnings=(*placement.warnings, *warnings))
 
 
-def not_used(name: str, why: str) -> str:
+def not_used_message(name: str, why: str) -> str:
     return f"the volume of VolumeStandby {name} is not used: {why}"
 
 
-def _misfit(o: RestoreObserved, offer: Offer, choice: TransportChoice, placement: Placement) -> str:
+def _why_unsuitable(o: RestoreObserved, offer: StandbyOffer, choice: TransportChoice, placement: Placement) -> str:
     if o.request.standby is StandbyMode.UPDATE:
         return ""
     for what, wanted, has in (
@@ -48,30 +49,28 @@ def _misfit(o: RestoreObserved, offer: Offer, choice: TransportChoice, placement
     return ""
 
 
-def transport_for(o: RestoreObserved, offer: Offer, choice: TransportChoice) -> TransportChoice:
-    """A volume that was written as a device may not be in Ceph, and has no stamp."""
+def transport_for(o: RestoreObserved, offer: StandbyOffer, choice: TransportChoice) -> TransportChoice:
+    """Choose the transport. A volume that was written as a device stays with that, because it may not be in Ceph."""
     last = offer.base.transport if offer.base else None
-    if last and (
-        o.request.standby is StandbyMode.AS_IS or (last, o.request.transport) == (Transport.DEVICE, Transport.AUTO)
-    ):
+    keeps_device = (last, o.request.transport) == (Transport.DEVICE, Transport.AUTO)
+    if last and (keeps_device or o.request.standby is StandbyMode.AS_IS):
         return TransportChoice(last, "Standby", f"the standby volume was written with the {last} transport")
     return choice
 
 
-def has_backup(o: RestoreObserved, offer: Offer) -> bool:
-    """True if no data has to be fetched, unless the volume turns out to be modified."""
+def has_backup(o: RestoreObserved, offer: StandbyOffer) -> bool:
+    """True if no data has to be fetched, unless the volume is found to be modified."""
     return o.request.standby is StandbyMode.AS_IS or (offer.base is not None and offer.base.backup_id == o.backup_id)
 
 
-def bytes_to_move(o: RestoreObserved, offer: Offer, all_bytes: int) -> int:
+def bytes_to_move(o: RestoreObserved, offer: StandbyOffer, all_bytes: int) -> int:
     """What the restore fetches if the volume is unmodified. `all_bytes` if there is nothing to compare with."""
     if has_backup(o, offer):
         return 0
     return all_bytes if offer.fetch_bytes is None else offer.fetch_bytes
 
 
-def use_of(o: RestoreObserved, offer: Offer) -> StandbyUse:
-    use, found = StandbyUse(offer.name, offer.source), known(o.found)
-    return (
-        replace(use, tags=found.tags, backup_name=found.backup_name) if o.request.standby is StandbyMode.UPDATE else use
-    )
+def initial_memory(o: RestoreObserved, offer: StandbyOffer) -> StandbyMemory:
+    use, found = StandbyMemory(offer.name, offer.source), known(o.found)
+    is_update = o.request.standby is StandbyMode.UPDATE
+    return replace(use, tags=found.tags, backup_name=found.backup_name) if is_update else use

@@ -1,10 +1,7 @@
-"""The rules of a restore that uses a standby volume. Pure functions.
-
-    Waiting ─► Leased ─► (attach, job, detach) ─► Written ─► Taken, once the VolumeStandby releases the volume
-       └──────────┴──────────────────────────────────┴─────► Returned
+"""The rules of a restore that uses a standby volume. standby/state.py has the table of its stages.
 
 An update ends at Written. Any other restore continues with restore/rules.py: after Taken with this volume, and after
-Returned with a new one. Until Taken the volume lacks the tag of the restore, so no clean-up can delete it.
+Returned with a new one. Until it is released, the volume lacks the restore's tag, so no cleanup can delete it.
 """
 
 from __future__ import annotations
@@ -15,9 +12,9 @@ from cinderbank.errors import ResourceFailed
 from cinderbank.facts import JobAbsent, VolumeFacts, Warned
 from cinderbank.restore.encryption import refuse_volume
 from cinderbank.restore.new_volume import wanted_volume
-from cinderbank.restore.standby.plan import NOT_USED, has_backup, not_used
+from cinderbank.restore.standby.plan import NOT_USED, has_backup, not_used_message
 from cinderbank.restore.standby.steps import BeginLease, CompleteHandover, ReportWritten, ReturnLease, StartUpdate
-from cinderbank.restore.standby_state import NEEDS_TRANSPORT, UNAVAILABLE, Offer, StandbyMode, StandbyStage
+from cinderbank.restore.standby_state import NEEDS_TRANSPORT, UNAVAILABLE, StandbyMode, StandbyOffer, StandbyStage
 from cinderbank.restore.steps import RestoreObserved, StartTransfer, target_gib
 from cinderbank.restore.transport.direct import finish_volume
 from cinderbank.restore.transport.registry import TRANSPORTS
@@ -32,15 +29,16 @@ _WAIT_SECONDS = 30.0
 """The VolumeStandby wakes the restore earlier."""
 
 
-def returning(o: RestoreObserved) -> Step | None:
-    """The first part of the clean-up after a failure or a cancellation. It needs no bank."""
+def return_lease(o: RestoreObserved) -> Step | None:
+    """Stop the job of a failed or canceled restore, and give the volume back to the standby. This needs no bank."""
     outcome = o.memory.outcome
     if not o.uses_standby or outcome is None or outcome.phase is Phase.COMPLETED or o.volumes:
         return None
-    return _let_go(o) or (BackOff(o.unread) if o.unread else ReturnLease())
+    return _stop_and_detach(o) or (BackOff(o.unread) if o.unread else ReturnLease())
 
 
 def standby_stage(o: RestoreObserved) -> Step | None:
+    """Return the next step while the restore requests or has a lease."""
     if not o.uses_standby:
         return None
     use, offer, volume = known(o.memory.standby), next(iter(o.offers), None), o.leased
@@ -73,7 +71,7 @@ def is_waiting(o: RestoreObserved) -> bool:
     )
 
 
-def may_need_no_job(o: RestoreObserved, offer: Offer) -> bool:
+def may_need_no_job(o: RestoreObserved, offer: StandbyOffer) -> bool:
     """True if Cinder's record is the only proof, and the volume has the backup. A stamp is checked by a job."""
     if o.request.standby is StandbyMode.AS_IS:
         return True
@@ -81,16 +79,16 @@ def may_need_no_job(o: RestoreObserved, offer: Offer) -> bool:
     return base is not None and has_backup(o, offer) and not base.stamp and base.size_gib == size_gib
 
 
-def _wait(o: RestoreObserved, offer: Offer) -> Wait:
-    """AsIs cannot fall back to a new volume, so the VolumeStandby does not limit its wait."""
+def _wait(o: RestoreObserved, offer: StandbyOffer) -> Wait:
+    """Wait for the standby. With AsIs the wait has no limit, because the restore cannot fall back to a new volume."""
     message = f"waiting for VolumeStandby {offer.name}: {offer.message}"
     return Wait(_WAIT_SECONDS, "WaitingForStandby", message, lacks_timeout=o.request.standby is StandbyMode.AS_IS)
 
 
-def _write(o: RestoreObserved, offer: Offer, volume: VolumeFacts) -> Step:
+def _write(o: RestoreObserved, offer: StandbyOffer, volume: VolumeFacts) -> Step:
     memory, use = o.memory, known(o.memory.standby)
     if intents.find(memory, intents.WRITTEN):
-        return _let_go(o) or ReportWritten(volume)
+        return _stop_and_detach(o) or ReportWritten(volume)
     if not memory.is_direct:
         why = "; ".join(each.message for each in (memory.no_ceph, memory.no_device) if each)
         return _give_up(o, f"writing it needs the Ceph or the Device transport: {why}", NEEDS_TRANSPORT)
@@ -101,15 +99,13 @@ def _write(o: RestoreObserved, offer: Offer, volume: VolumeFacts) -> Step:
     if is_settled and not use.has_started and may_need_no_job(o, offer):
         return ReportWritten(volume)
     step = known(chosen(TRANSPORTS, memory).open_volume(o, volume, wanted_volume(o, None)))
-    return (
-        StartUpdate(step.target, offer)
-        if isinstance(step, StartTransfer) and not isinstance(step.target, str)
-        else step
-    )
+    if isinstance(step, StartTransfer) and not isinstance(step.target, str):
+        return StartUpdate(step.target, offer)
+    return step
 
 
 def _prepare(o: RestoreObserved, volume: VolumeFacts) -> Step | None:
-    """None if the volume is large enough and not in use."""
+    """Detach the volume from an earlier attempt, or give up if it is in use or too small. Return None if it is ready."""
     message, size_gib = f"volume {volume.id} is {volume.status}", target_gib(o.request, o.memory)
     if volume.status in ATTACHED and o.device is not None:
         return detach(o, []) or Wait(POLL_SECONDS, "Detaching", message)  # from the node of the last attempt
@@ -118,16 +114,17 @@ def _prepare(o: RestoreObserved, volume: VolumeFacts) -> Step | None:
     return _give_up(o, f"volume {volume.id} has less than {size_gib} GiB") if volume.size_gib < size_gib else None
 
 
-def _take(o: RestoreObserved, offer: Offer, volume: VolumeFacts) -> Step:
+def _take(o: RestoreObserved, offer: StandbyOffer, volume: VolumeFacts) -> Step:
+    """Take a released volume by replacing the standby's name and tags with those of the restore."""
     is_unchanged = offer.skips_verification or volume.updated_at == known(o.memory.standby).updated_at
     if volume.status != "available" or not is_unchanged:
-        return _wait(o, offer)  # it has the volume compared again
+        return _wait(o, offer)  # the standby ends the lease, so that the volume is compared again
     kept = {key: value for key, value in volume.metadata.items() if not key.startswith(intents.STANDBY_TAG)}
     return finish_volume(replace(volume, metadata=kept), wanted_volume(o, None))
 
 
-def _let_go(o: RestoreObserved) -> Step | None:
-    """None once the job has ended, and the volume is detached and in its own project."""
+def _stop_and_detach(o: RestoreObserved) -> Step | None:
+    """Return the next step to end the job, detach the volume and move it back to its project; None when done."""
     volume = o.leased
     if volume is None:
         return end_transfer(o) or detach(o, [])
@@ -139,7 +136,8 @@ def _let_go(o: RestoreObserved) -> Step | None:
 
 
 def _give_up(o: RestoreObserved, why: str, reason: str = UNAVAILABLE) -> Step:
-    message = not_used(known(o.memory.standby).name, why)
+    """Return the lease and continue with a new volume. An update or a restore with AsIs fails instead."""
+    message = not_used_message(known(o.memory.standby).name, why)
     if o.request.needs_standby:
         raise ResourceFailed(why if o.request.standby is StandbyMode.UPDATE else message, reason=reason)
-    return _let_go(o) or ReturnLease(Warned(NOT_USED, message))
+    return _stop_and_detach(o) or ReturnLease(Warned(NOT_USED, message))

@@ -10,7 +10,7 @@ from cinderbank.facts import Device, VolumeFacts, Warned
 from cinderbank.ports.ceph import RbdVolume
 from cinderbank.ports.jobs import UpdateTransfer
 from cinderbank.restore.placement import MOST_WARNINGS
-from cinderbank.restore.standby_state import Offer, StandbyMode, StandbyStage, StandbyUse
+from cinderbank.restore.standby_state import StandbyMemory, StandbyMode, StandbyOffer, StandbyStage
 from cinderbank.restore.steps import RestoreMemory, RestoreObserved
 from cinderbank.runs import intents
 from cinderbank.runs.retry import NO_TRANSFER_SLOT
@@ -18,17 +18,17 @@ from cinderbank.runs.state import Intent, known
 from cinderbank.runs.steps import Effect, Step, TickContext
 
 
-def _with(memory: RestoreMemory, **changes: Any) -> RestoreMemory:
+def _with_standby(memory: RestoreMemory, **changes: Any) -> RestoreMemory:
     return replace(memory, standby=replace(known(memory.standby), **changes))
 
 
 def may_have_job(memory: RestoreMemory) -> bool:
-    """False before the first start, and after one that was refused for lack of a slot."""
+    """True if a job may have started under this lease. A start that found no free job slot does not count."""
     error = memory.current_error
     return known(memory.standby).has_started and not (error and error.reason == NO_TRANSFER_SLOT)
 
 
-def _without_volume(memory: RestoreMemory) -> RestoreMemory:
+def _drop_intents(memory: RestoreMemory) -> RestoreMemory:
     for step in (intents.VOLUME, intents.WRITTEN, intents.TRANSFER, intents.MOVE):
         memory = intents.drop(memory, step)
     return memory
@@ -36,17 +36,17 @@ def _without_volume(memory: RestoreMemory) -> RestoreMemory:
 
 @dataclass(frozen=True, slots=True)
 class BeginLease(Step):
-    offer: Offer
+    offer: StandbyOffer
     volume: VolumeFacts
 
     def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
         old, base, updated_at = known(memory.standby), self.offer.base, self.volume.updated_at
         is_untouched = base is not None and bool(updated_at) and base.updated_at == updated_at
-        use = StandbyUse(
+        use = StandbyMemory(
             old.name, old.source, StandbyStage.LEASED, old.tags, old.backup_name, self.offer.lease, updated_at
         )
-        # With this intent the restore keeps its turn, reserves no quota, and is given up if it makes no progress.
-        memory = intents.put(_without_volume(memory), Intent(intents.VOLUME, o.now, 1, self.volume.id, seen=True))
+        # This intent keeps the restore's place in the queue, reserves no quota, and times out without progress.
+        memory = intents.put(_drop_intents(memory), Intent(intents.VOLUME, o.now, 1, self.volume.id, seen=True))
         return replace(memory, standby=replace(use, has_base=is_untouched, is_untouched=is_untouched))
 
 
@@ -56,12 +56,12 @@ class StartUpdate(Effect):
     durable = True
 
     target: Device | RbdVolume
-    offer: Offer
+    offer: StandbyOffer
 
     def begun(self, memory: Any, now: datetime) -> Any:
         # An interrupted job may have repaired the chunks that showed a foreign write, and not the others.
         has_base = memory.standby.has_base and not may_have_job(memory)
-        memory = _with(memory, has_started=True, has_base=has_base, is_untouched=True, attachment_id="")
+        memory = _with_standby(memory, has_started=True, has_base=has_base, is_untouched=True, attachment_id="")
         memory = Effect.begun(self, memory, now)
         return intents.answered(memory, self.intent, self.target.volume_id)
 
@@ -91,7 +91,7 @@ class ReportWritten(Step):
 
     def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
         memory = intents.put(memory, Intent(intents.WRITTEN, o.now, 1, self.volume.id, seen=True))
-        return replace(_with(memory, stage=StandbyStage.WRITTEN), target_gib=self.volume.size_gib)
+        return replace(_with_standby(memory, stage=StandbyStage.WRITTEN), target_gib=self.volume.size_gib)
 
 
 @dataclass(frozen=True, slots=True)
@@ -103,7 +103,7 @@ class CompleteHandover(Effect):
 
     def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
         context.cinder.set_description(self.volume.id, self.description)
-        return _with(memory, stage=StandbyStage.TAKEN)
+        return _with_standby(memory, stage=StandbyStage.TAKEN)
 
 
 @dataclass(frozen=True, slots=True)
@@ -117,4 +117,4 @@ class ReturnLease(Step):
         if self.warning is not None:
             context.records.event(self.warning.reason, self.warning.message, warning=True)
             placement = replace(placement, warnings=(*placement.warnings[: MOST_WARNINGS - 1], self.warning))
-        return replace(_with(_without_volume(memory), stage=StandbyStage.RETURNED), placement=placement)
+        return replace(_with_standby(_drop_intents(memory), stage=StandbyStage.RETURNED), placement=placement)

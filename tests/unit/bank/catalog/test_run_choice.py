@@ -10,7 +10,7 @@ from cinderbank import lineage
 from cinderbank.api.volume_standby import VolumeStandbySpec
 from cinderbank.bank import layout
 from cinderbank.bank.catalog.run_choice import Mode, choose_backups
-from cinderbank.controllers.standby.survey import Surveyor
+from cinderbank.controllers.standby.bank_scan import BankScanner
 from cinderbank.facts import BackupSelector, Chosen
 from tests.fakes.backups import NOW, bank_on
 from tests.fakes.object_store import MemoryStore
@@ -89,10 +89,10 @@ class Bank:
         chosen = {name: self.days[each.backup_id] for name, each in choice.backups.items()}
         return " ".join(f"{it}{chosen.get(it, '')}{'?' * (it in asks)}" for it in sorted(asks | chosen.keys()))
 
-    def survey(self, names):
+    def scan(self, names):
         spec = {"bankRef": {"name": "b"}, "site": "site-a", "selector": {"volumes": names}}
         spec["cloudCredentialsRef"] = {"secretName": "s", "cloudName": "c"}
-        return Surveyor().survey(self.bank, VolumeStandbySpec.read(spec, "spec"), "team", LATER)
+        return BankScanner().scan(self.bank, VolumeStandbySpec.read(spec, "spec"), "team", LATER)
 
 
 PARTIAL = {lineage.CONSISTENT_TAG: "false", lineage.TOGETHER_TAG: "false", lineage.SET_SIZE_TAG: "1"}
@@ -166,16 +166,16 @@ def test_restores_and_standbys_choose_alike(case):
         assert bank.shown(bank.choose(order, Mode.SAME_RUN)) == expected[-1]
     newest = " ".join(f"{it}{max(day for day, name, _ in made if name == it)}" for it in names)
     assert bank.shown(bank.choose(names, Mode.MIXED)) == newest
-    targets = {each.volume_name: each.backup_id for each in bank.survey(names).targets.values()}
+    targets = {each.volume_name: each.backup_id for each in bank.scan(names).targets.values()}
     assert targets == {name: each.backup_id for name, each in bank.choose(names).backups.items()}
 
 
 def test_a_standby_names_the_missing_volume_and_advances_only_groups_together():
     made = hooks(1, "abc", 3) + hooks(2, "ab", 3) + hooks(3, "ab", 3) + run(3, "de", policy="plain")
-    survey = Bank(made).survey([*"abde"])
-    assert survey.held_back.keys() == {*map(volume_id, "ab")}
-    assert all("has 2 newer runs" in each and each.endswith("backup of c") for each in survey.held_back.values())
-    assert survey.runs[volume_id("a")] == survey.runs[volume_id("b")] and len({*survey.runs.values()}) == 3
+    scan = Bank(made).scan([*"abde"])
+    assert scan.held_back.keys() == {*map(volume_id, "ab")}
+    assert all("has 2 newer runs" in each and each.endswith("backup of c") for each in scan.held_back.values())
+    assert scan.runs[volume_id("a")] == scan.runs[volume_id("b")] and len({*scan.runs.values()}) == 3
 
 
 def test_a_member_that_is_unreadable_or_later_than_as_of_is_missing():

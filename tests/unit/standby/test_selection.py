@@ -4,13 +4,13 @@ import pytest
 
 from cinderbank import lineage
 from cinderbank.api.volume_standby import StandbySelector
-from cinderbank.controllers.standby.survey import selects
+from cinderbank.standby.observed import selects
 from tests.unit.bank.catalog.test_run_choice import Bank, run
 
 
 def test_a_pvc_is_followed_to_its_next_volume():
-    claim = {lineage.CLAIM_NAMESPACE_TAG: "shop", lineage.CLAIM_NAME_TAG: "data"}
-    targets = Bank(run(1, "a", 1, claim) + run(2, "b", 1, claim)).survey([]).targets
+    pvc = {lineage.CLAIM_NAMESPACE_TAG: "shop", lineage.CLAIM_NAME_TAG: "data"}
+    targets = Bank(run(1, "a", 1, pvc) + run(2, "b", 1, pvc)).scan([]).targets
     assert {source: each.volume_name for source, each in targets.items()} == {"shop/data": "b"}
 
 

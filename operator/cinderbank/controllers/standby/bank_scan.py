@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass, replace
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
 from datetime import datetime
 from itertools import islice
 
 from cinderbank import lineage
-from cinderbank.api.volume_standby import MOST_VOLUMES, StandbySelector, VolumeStandbySpec
+from cinderbank.api.volume_standby import MOST_VOLUMES, VolumeStandbySpec
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.catalog import listing, volume_listing
 from cinderbank.bank.catalog.run_choice import RunChoice, choose_backups
@@ -20,57 +20,40 @@ from cinderbank.errors import InvalidSpec
 from cinderbank.facts import MAX_HISTORY, PointKey
 from cinderbank.ports.bank import BackupDescription, Described, Unreadable
 from cinderbank.restore.standby_state import source_name
+from cinderbank.standby.observed import BankScan, selects
 
 _MAX_UNREADABLE = 8
-"""So many backups of a volume are tried to find its name."""
+"""How many backups of a volume are tried in order to find its name."""
 
 
-@dataclass(frozen=True, slots=True)
-class Survey:
-    bank_id: str
-    newest: Mapping[str, BackupDescription]
-    """The newest backup of each selected source."""
-    targets: Mapping[str, BackupDescription]
-    """The same, or for a consistency group its backup in the newest complete run."""
-    unreadable: Unreadable | None
-    """Why the newest backup of a selected volume, or of an unknown one, cannot be read."""
-    runs: Mapping[str, str]
-    """The run of each target. It is the same only for volumes that must advance together."""
-    held_back: Mapping[str, str]
-    """Why a source does not get the newest run."""
-
-
-class Surveyor:
-    """For one VolumeStandby and one version of its BackupBank."""
+class BankScanner:
+    """Caches the manifests for one VolumeStandby and one version of its BackupBank."""
 
     def __init__(self) -> None:
         self._read: dict[PointKey, tuple[BackupDescription, RunMember] | Unreadable | None] = {}
 
-    def survey(self, bank: StoredBank, spec: VolumeStandbySpec, namespace: str, now: datetime) -> Survey:
-        """Raises what the bank raises. After BankTooSlow, the next call continues with the manifests that are left."""
+    def scan(self, bank: StoredBank, spec: VolumeStandbySpec, namespace: str, now: datetime) -> BankScan:
+        """Choose the target of each selected source. After BankTooSlow, the next call reads the remaining manifests."""
         bank_id, catalog, store = bank.open().bank_id, StoredCatalog(bank), bank.within(LIST_SECONDS)
         damaged, future = bank.damaged_backups(), listing.first_id(now + listing.FUTURE)
-        site, used, by_id = (
-            volume_listing.of_site(store, spec.site, now),
-            set[PointKey](),
-            dict[str, BackupDescription](),
-        )
+        site = volume_listing.of_site(store, spec.site, now)
+        used, by_id = set[PointKey](), dict[str, BackupDescription]()
 
-        def readable(keys: Iterable[PointKey]) -> Iterator[tuple[BackupDescription, RunMember]]:
+        def read_backups(keys: Iterable[PointKey]) -> Iterator[tuple[BackupDescription, RunMember]]:
             for key in keys:
                 used.add(key)
                 if key not in self._read:
                     it = catalog.look(key, store)
-                    self._read[key] = (_lean(it.about), RunMember.of(it.about)) if isinstance(it, Described) else it
+                    self._read[key] = (_trim(it.about), RunMember.of(it.about)) if isinstance(it, Described) else it
                 if isinstance(found := self._read[key], tuple):
                     by_id[key.backup_id] = found[0]
                     yield found
 
-        def usable(keys: Iterable[PointKey]) -> Iterator[RunMember]:
-            return (member for _, member in readable(it for it in keys if (it.site, it.backup_id) not in damaged))
+        def undamaged_backups(keys: Iterable[PointKey]) -> Iterator[RunMember]:
+            return (member for _, member in read_backups(it for it in keys if (it.site, it.backup_id) not in damaged))
 
-        def matching(source: str, keys: Iterable[PointKey]) -> Iterator[PointKey]:
-            for each in usable(keys):
+        def matching_keys(source: str, keys: Iterable[PointKey]) -> Iterator[PointKey]:
+            for each in undamaged_backups(keys):
                 about = by_id[each.key.backup_id]
                 if source_name(about) == source and spec.selector.tags.items() <= about.tags.items():
                     yield each.key
@@ -78,18 +61,18 @@ class Surveyor:
         selected, unreadable = defaultdict[str, list[PointKey]](list), None
         for volume in site.volumes.values():
             keys = [PointKey(*each) for each in islice(volume.newest_first(future), MAX_HISTORY)]
-            last = next((about for about, _ in readable(keys[:_MAX_UNREADABLE])), None)
+            last = next((about for about, _ in read_backups(keys[:_MAX_UNREADABLE])), None)
             source, name = (source_name(last), last.volume_name) if last else ("", "")
             if keys and selects(spec.selector, namespace, source, volume.volume_id, name):
                 selected[source] += keys if last else []
                 if isinstance(first := self._read[keys[0]], Unreadable):
                     unreadable = replace(first, message=f"backup {keys[0].backup_id}: {first.message}")
-        sources = {it: sorted(keys, reverse=True) for it, keys in selected.items() if any(matching(it, keys))}
-        require_few(len(sources))
-        reader = HistoryReader(lambda _: site, usable)
-        histories = {source: reader.history(matching(source, keys)) for source, keys in sources.items()}
+        sources = {it: sorted(keys, reverse=True) for it, keys in selected.items() if any(matching_keys(it, keys))}
+        check_volume_limit(len(sources))
+        reader = HistoryReader(lambda _: site, undamaged_backups)
+        histories = {source: reader.history(matching_keys(source, keys)) for source, keys in sources.items()}
         self._read, choice = {key: self._read[key] for key in used}, choose_backups(histories)
-        return Survey(
+        return BankScan(
             bank_id,
             newest={source: by_id[history[0].backup_id] for source, history in histories.items()},
             targets={source: by_id[each.backup_id] for source, each in choice.backups.items()},
@@ -100,7 +83,7 @@ class Surveyor:
 
 
 def _run_names(choice: RunChoice) -> dict[str, str]:
-    """Volumes that share a run, but need not advance together, get different suffixes."""
+    """Name the run of each source. Volumes that share a run but need not advance together get different suffixes."""
     first = {source: group[0] for group in choice.groups for source in group}
     return {
         source: each.run
@@ -110,25 +93,13 @@ def _run_names(choice: RunChoice) -> dict[str, str]:
     }
 
 
-def selects(selector: StandbySelector, namespace: str, source: str, volume_id: str, volume_name: str) -> bool:
-    """`namespace` is that of the VolumeStandby."""
-    volume = {volume_id, volume_name}
-    claim = {source, source.removeprefix(f"{namespace}/")} if "/" in source else set()
-    if not (volume | claim).isdisjoint(selector.exclude):
-        return False
-    if not (selector.volumes or selector.pvcs or selector.namespaces):
-        return True
-    is_named = not volume.isdisjoint(selector.volumes) or not claim.isdisjoint(selector.pvcs)
-    return is_named or source.rpartition("/")[0] in selector.namespaces
-
-
-def require_few(count: int) -> None:
+def check_volume_limit(count: int) -> None:
     if count > MOST_VOLUMES:
         message = f"spec.selector selects {count} volumes, and the limit is {MOST_VOLUMES}; use several VolumeStandbys"
         raise InvalidSpec(message, reason="SelectorTooWide")
 
 
-def _lean(about: BackupDescription) -> BackupDescription:
-    """Thousands are kept in memory."""
+def _trim(about: BackupDescription) -> BackupDescription:
+    """Drop the metadata that a standby does not need, because thousands of descriptions are cached."""
     tags = {name: value for name, value in about.tags.items() if not name.startswith(lineage.CLAIM_METADATA_TAG)}
     return replace(about, tags=tags, volume_metadata=lineage_in(about.volume_metadata), image_metadata={}, server=None)

@@ -1,0 +1,45 @@
+"""The requests of a VolumeStandby. Volumes and snapshots are created and deleted with the steps of backups and restores.
+
+Each step may be repeated: what it creates is found again by its name, and cleanup.py deletes a duplicate.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+
+from cinderbank.backup.steps import CreateSnapshot
+from cinderbank.backup.steps import CreateVolume as CreateClone
+from cinderbank.facts import VolumeId
+from cinderbank.kube.objects import Key
+from cinderbank.restore.steps import CreateVolume
+from cinderbank.runs.steps import DeleteSnapshot, DeleteVolume
+
+
+@dataclass(frozen=True, slots=True)
+class ExtendVolume:
+    volume_id: VolumeId
+    size_gib: int
+
+
+@dataclass(frozen=True, slots=True)
+class TagVolume:
+    volume_id: VolumeId
+    metadata: Mapping[str, str] = field(hash=False)
+
+
+@dataclass(frozen=True, slots=True)
+class CreateUpdate:
+    name: str
+    backup_id: str
+    volume_type: str
+    availability_zone: str
+
+
+@dataclass(frozen=True, slots=True)
+class DeleteUpdate:
+    key: Key
+
+
+AllocatingStep = CreateVolume | CreateClone | CreateSnapshot | ExtendVolume
+StandbyStep = AllocatingStep | TagVolume | CreateUpdate | DeleteVolume | DeleteSnapshot | DeleteUpdate
