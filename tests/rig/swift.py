@@ -18,7 +18,7 @@ from pathlib import Path
 
 from tests.rig import swift_tree
 from tests.rig.commands import DIES_WITH_US, run
-from tests.rig.ports import listeners
+from tests.rig.ports import choose, listeners
 from tests.rig.s3 import SWIFT, Store
 from tests.rig.service import ServiceFailed
 from tests.rig.sigv4 import Keys
@@ -73,7 +73,8 @@ def running(version: str, *, replicas: int = 1, region: str = "us-east-1") -> It
     env = os.environ | swift_tree.environment(tree)
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="swift-")))
-        ports = _free_ports("memcached", "proxy", *STORAGE)
+        # Not ephemeral ports, which another process could get while the servers start.
+        ports = {name: port for port, name in enumerate(("memcached", "proxy", *STORAGE), choose(folder).first)}
         for number in range(replicas):
             (folder / f"disks/d{number}").mkdir(parents=True)
         found = run("python3", "-c", MAKE_RINGS, folder, replicas, *(f"{it}={ports[it]}" for it in STORAGE), env=env)
@@ -105,11 +106,6 @@ def running(version: str, *, replicas: int = 1, region: str = "us-east-1") -> It
         store = Store(SWIFT, f"http://127.0.0.1:{ports['proxy']}", KEYS, region=region)
         store.make_bucket(store.bucket)
         yield Swift(store, found.split()[-1], folder)
-
-
-def _free_ports(*names: str) -> dict[str, int]:
-    with ExitStack() as stack:
-        return {name: stack.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for name in names}
 
 
 def _configure(tree: Path, folder: Path, kind: str, ports: dict[str, int], region: str) -> Path:
